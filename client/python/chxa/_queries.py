@@ -131,12 +131,17 @@ def _text_of(part: object) -> str:
     return part[:_STATEMENT_BYTES_MAX] if isinstance(part, str) else ""
 
 
-def _fit_into_url(form: Mapping[str, object]) -> dict[str, str]:
-    """The node reads no form. This returns its statement and parameters, or as much of them as a URL can take."""
+def _for_url(form: Mapping[str, object], txn: Open | None) -> dict[str, str]:
+    """The node reads no form, so this returns its statement and parameters.
+
+    A proxy may refuse a long URL, so long texts stay in the form, unless the statement needs the transaction's changes.
+    """
     texts = {name: _text_of(value) for name, value in form.items() if name == "query" or name.startswith("param_")}
-    if sum(map(len, texts.values())) > _URL_TEXT_LENGTH_MAX:
-        texts = {name: text for name, text in texts.items() if name == "query" and len(text) <= _URL_TEXT_LENGTH_MAX}
-    return texts
+    if sum(map(len, texts.values())) <= _URL_TEXT_LENGTH_MAX:
+        return texts
+    if txn is None or _Tables(txn, texts.get("query", "")).reads_changes:
+        return texts
+    return {name: text for name, text in texts.items() if name == "query" and len(text) <= _URL_TEXT_LENGTH_MAX}
 
 
 class Queries:
@@ -185,7 +190,7 @@ class Queries:
         self, candidates: list[Open], data: Any, params: dict[str, Any], named: dict[str, Any]
     ) -> tuple[dict[str, Any], dict[str, Any]]:
         """Returns the URL parameters and the keyword arguments to send."""
-        more = _forced.get()
+        more, txn = _forced.get(), None
         if more is None and (not candidates or "chxa_txn" in params):
             return params, named
         key = "files" if "files" in named else "fields"
@@ -196,7 +201,7 @@ class Queries:
             types = re.findall(r"\{\s*\w+\s*:\s*(\w+)", statement) if values else []
             txn = self._choose(candidates, statement, values if "Identifier" in types else [])
             more = {"chxa_txn": txn.xid} if txn else {}
-        moved = _fit_into_url(form) if "chxa_txn" in more else {}
+        moved = _for_url(form, txn) if "chxa_txn" in more else {}
         if moved:
             named = named | {key: {name: value for name, value in form.items() if name not in moved} or None}
         return {**params, **more, **moved}, named

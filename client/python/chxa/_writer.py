@@ -62,9 +62,14 @@ def _removes_rows(client: HttpClient | None, settings: Settings) -> bool:
     return has_header or any(given.get(name) is not None for name in ("chxa_overwrite", "chxa_delete"))
 
 
-def _with_parameters(settings: Settings, parameters: Mapping[str, object] | None) -> dict[str, object]:
-    values = {f"param_{name}": _rows.parameter(name, value) for name, value in (parameters or {}).items()}
-    return {**(settings or {}), **values}
+def _bound(client: HttpClient | None, select: str, parameters: Mapping[str, object] | None) -> dict[str, str]:
+    """Plain values do not depend on the client, so a replay compares the same texts with any."""
+    try:
+        return _rows.bind(None, select, parameters)[1]
+    except errors.Misuse:
+        if client is None:
+            raise
+    return _rows.bind(client, select, parameters)[1]
 
 
 class Writer:
@@ -206,7 +211,7 @@ class Writer:
         """
         self._inserted.add(table)
         rows = _rows.selected(table, column_names, select)
-        self._write(rows, _with_parameters(settings, parameters), write_id)
+        self._write(rows, {**(settings or {}), **_bound(self._node.connect(), select, parameters)}, write_id)
         return None if rows.count is None else RowCount(rows.count)
 
     def delete(

@@ -67,7 +67,7 @@ def test_each_way_to_query(shop, engine, node):
         assert client.command(COUNT) == 1
         txn.insert("orders", row(2))
         for name, way in WAYS.items():
-            in_form = name in ("external data", "a form")  # whose tables might have that name
+            in_form = name == "external data"  # whose table might have the bare name
             assert way(client, f"SELECT count() AS n FROM {engine.table('orders')}" if in_form else COUNT) == 2, name
             assert way(client, "SELECT count() AS n FROM lines") == 1, name
         assert txn.query(f"{COUNT} WHERE length(text) < {{n:UInt8}}", {"n": 9}).first_row[0] == 2
@@ -86,6 +86,15 @@ def test_a_client_that_always_sends_forms(shop, engine, node):
     with chxa.transaction(client) as txn:
         txn.insert("orders", row(1))
         assert client.query(f"{COUNT} WHERE length(text) < {{n:UInt8}}", {"n": 9}).first_row[0] == 1
+
+
+@pytest.mark.own_account
+def test_a_list_as_a_parameter(shop):
+    select, ids = "SELECT * FROM orders WHERE n IN {ids:Array(UInt64)}", {"ids": LONG[2:]}
+    with chxa.transaction(shop.client) as txn:
+        txn.insert("orders", row(1) + row(2))
+        assert txn.query(select, ids).result_rows == [(2, "row 2")]
+        assert txn.insert_select("lines", select, parameters=ids) == 1
 
 
 def test_a_watermark_follows_the_new_rows(shop):
@@ -123,7 +132,7 @@ def test_statements_that_run_at_once(shop, engine, node, batch):
     """They cannot see the changes, so they may read only other tables."""
     engine.make("log", "n UInt64, text String", "ENGINE = MergeTree ORDER BY n")
     engine.query(f"CREATE VIEW {engine.table('shown')} AS SELECT * FROM {engine.table('orders')}")
-    client = connect(node.url, engine, username="admin", password="")
+    client = connect(node.url.replace("//", "//admin:@"), engine)
     shop.load("old", [1])
     with chxa.transaction(client, batch=batch) as txn:
         client.command("INSERT INTO log SELECT * FROM shown")
@@ -210,7 +219,7 @@ def test_each_task_sees_its_own_transaction(shop, engine, node):
             await asyncio.gather(*(txn.insert("orders", row(n)) for n in numbers))
             await all_written.wait()
             count = len(numbers)
-            form = f"SELECT count() FROM {engine.table('orders')} WHERE has({{a:Array(UInt16)}}, 7)", {"a": LONG}
+            form = f"{COUNT} WHERE has({{a:Array(UInt16)}}, 7)", {"a": LONG}
             assert await asyncio.create_task(client.command(COUNT)) == count
             assert await first(txn.query(COUNT)) == count
             assert await first(client.query(*form)) == count
