@@ -76,8 +76,11 @@ static struct token pass_table(struct walk *walk)
     const struct token none = {TOKEN_END};
     if (!walk_next(walk) || !is_name(&walk->token))
         return none;
-    if (walk_is_before(walk, ".") && !(walk_next(walk) && walk_next(walk) && is_name(&walk->token)))
-        return none;
+    if (walk_is_before(walk, ".")) {
+        walk_next(walk);
+        if (!walk_next(walk) || !is_name(&walk->token))
+            return none;
+    }
     if (walk_is_before(walk, "AS"))
         walk_next(walk);
     if (!walk_is_before(walk, "WHERE FINAL") && !(walk_next(walk) && is_name(&walk->token)))

@@ -220,6 +220,11 @@ bool table_schema_is_tiered(const char *schema)
     return strstr(schema, ",\"tiered\":true,\"ttl\":") != NULL;
 }
 
+bool table_schema_has_projection(const char *schema)
+{
+    return strstr(schema, "\"PROJECTION ") != nullptr;
+}
+
 bool table_schema_nests_projection(const char *schema)
 {
     json_t *root = strstr(schema, "\"PROJECTION `") ? json_loads(schema, 0, NULL) : NULL;

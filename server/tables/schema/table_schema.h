@@ -38,6 +38,7 @@ char *table_schema_encode(const struct table_schema *schema);
 json_t *table_schema_types(const struct table_schema *schema);
 /* True if the table has a column of that name, which is neither ALIAS nor EPHEMERAL. */
 bool table_schema_stores(const char *schema, const char *name);
+bool table_schema_has_projection(const char *schema);
 /* True if a DEFAULT may read a column that has a default itself. */
 bool table_schema_chains_defaults(const struct table_schema *schema);
 /* True if a column's type may contain Time or Time64. */

@@ -23,6 +23,7 @@
 #include "staging/delete/staging_delete.h"
 #include "staging/part_dirs.h"
 #include "staging/part_verify.h"
+#include "tables/schema/table_schema.h"
 #include "tables/table_window.h"
 
 #include <inttypes.h>
@@ -743,18 +744,20 @@ static void delete_sent(void *arg, const struct ch_answer *answer)
         op_next(&fill->op);
 }
 
-/* Other partitions may have staged rows already, which the DELETE must spare. */
+/* Other partitions may have staged rows already, which the DELETE must spare. A projection can forbid a
+ * lightweight one, although a later ALTER … DELETE would let the commit pass. */
 static void send_delete(void *arg, const struct ch_answer *answer)
 {
     struct fill *fill = arg;
     const struct scratch *preview = fill->plan.preview;
+    bool erases = fill->joined.erases || table_schema_has_projection(fill->plan.table->schema);
     struct buf ids = {};
     if (failure_ends_step(fill, answer))
         return;
     put_partitions(fill, fill->round, &ids);
     ch_run(fill->op.coord->client, &fill->op.coord->caps.delete_params, delete_sent, fill,
-           fill->joined.erases ? "ALTER TABLE %t DELETE WHERE _partition_id IN (%b) AND (%s)"
-                               : "DELETE FROM %t WHERE _partition_id IN (%b) AND (%s)",
+           erases ? "ALTER TABLE %t DELETE WHERE _partition_id IN (%b) AND (%s)"
+                  : "DELETE FROM %t WHERE _partition_id IN (%b) AND (%s)",
            preview->database, preview->name, &ids, buf_str(&fill->joined.condition));
     op_sent(&fill->op);
 }

@@ -307,6 +307,8 @@ static bool names_virtual_column(const char *text, const struct ch_table *table)
 static const char *find_obstacle(const struct lending *lending, const struct txn *txn,
                                  const struct ch_table *table)
 {
+    if (table->route)
+        return "is a Distributed table. Keep the new rows in a temporary table too, and read that";
     if (table->n_disks == 0)
         return "keeps no rows itself. Read the tables that get them";
     if (has_shares(&txn->record, table))
@@ -468,7 +470,7 @@ static void preview_prune(struct op *op)
 {
     struct lending *lending = (struct lending *)op;
     const struct ch_table *table = lending->table->tables;
-    uint64_t folders = table->stamp.subfolders;
+    uint64_t folders = table->tiered ? 0 : table->stamp.subfolders; /* 0: not known */
     struct simple_select select = {};
     json_decref(lending->partitions);
     lending->partitions = nullptr;
