@@ -15,6 +15,7 @@ from callers import insert, refused, user
 from recorder import Recorder
 from rest import Client, until
 from skipping import Skipping
+from sql_session import Session
 from tables import Engine
 from tool import Tool
 
@@ -81,6 +82,11 @@ def fill_inbox(client, table):
     client.write("x", f"INSERT INTO dbleak.{table} SELECT 4, 'own'").ok()
 
 
+def read(node, name, table):
+    """Reads from the user's transaction x."""
+    return Session(node, user=name, chxa_txn="x").send(f"SELECT s FROM dbleak.{table}")
+
+
 def audit(client):
     client.write("x", "INSERT INTO dbleak.twin FORMAT TSV", "4\town\n").ok()
     client.prepare("x").ok()
@@ -140,6 +146,25 @@ def test_a_table_in_the_own_database_lends_nothing(serve, start_node, shape):
     client.rollback("chxad_dry").ok()
 
 
+@pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
+def test_a_preview_lends_nothing_and_a_limited_user_gets_none(serve, start_node, shape):
+    engine = guarded_shop(serve, shape)
+    node = start_node(engine, "sqlite")
+    client = Client(node.url, headers={"X-ClickHouse-User": "ben"})
+    client.begin("x").ok(201)
+    for table in "guarded", "twin":
+        client.write("x", f"INSERT INTO dbleak.{table} FORMAT TSV", "4\town\n").ok()
+    refused(read(node, "ben", "guarded"), "ACCESS_DENIED", "row policy")
+    assert engine.rows("SELECT name FROM system.tables WHERE database = 'chxa_s_by_ben'") == []
+    assert read(node, "ben", "twin").ok().body == b"own\n"
+    table = "chxa_s_by_ben." + attempt(engine, "ben", "SHOW TABLES FROM chxa_s_by_ben").strip()
+    assert_takes_no_parts(partial(attempt, engine, "ben"), table)
+    for mutation in f"ALTER TABLE {table} DELETE", f"DELETE FROM {table}":
+        assert "ACCESS_DENIED" in attempt(engine, "ben", f"{mutation} WHERE s IN (SELECT s FROM dbleak.guarded)")
+    assert "ACCESS_DENIED" in attempt(engine, "ann", f"SELECT s FROM {table}")
+    client.rollback("x").ok()
+
+
 WIDE = {
     "del": ["GRANT ALTER DELETE ON chxa_s_by_del.*"],
     "alt": ["GRANT ALTER ON chxa_s_by_alt.*"],
@@ -162,6 +187,8 @@ def test_no_table_for_a_user_who_could_mutate_only_there(serve, start_node):
             client.begin(xid).ok(201)
             client.write(xid, "INSERT INTO dbleak.twin FORMAT TSV", "4\town\n").ok()
             filled = client.write(xid, "INSERT INTO dbleak.twin SELECT 4, 'own'")
+            previewed = Session(node, user=name, chxa_txn=xid).send("SELECT s FROM dbleak.twin")
+            assert previewed.status == 200 if filled.status == 200 else b"REVOKE ALTER DELETE" in previewed.body
             client.prepare(xid).ok()
             replies[name] = filled, client.audit(xid)
             client.rollback(xid).ok()

@@ -10,6 +10,7 @@ import pytest
 
 import s3
 from rest import Client, until
+from sql_session import Session
 from tables import Engine
 from tiered_tables import Tiered
 
@@ -233,3 +234,15 @@ def test_a_view_sees_staged_rows_unless_the_table_has_cold_parts(engine, client,
     client.write(xid, insert(source), OLD, committed_reads=1).ok()
     client.commit(xid).ok()
     assert engine.query(f"SELECT k FROM {seen} ORDER BY k").split() == ["1", "1", "2", "2", "3"]
+
+
+@pytest.mark.slow
+def test_a_preview_has_only_the_first_volume(engine, node):
+    table = make(engine, "t", ttl="")
+    engine.query(insert(table), body=OLD + NEW)
+    engine.query(f"ALTER TABLE {table} MOVE PARTITION 200101 TO VOLUME 'cold'")
+    session = Session(node).begin()
+    session.run(f"INSERT INTO {table} VALUES (4, '2100-01-02')")
+    session.fails(f"SELECT sum(k) FROM {table}", "another disk", number=48)
+    assert session.run(f"SELECT sum(k) FROM {table} WHERE d > '2001-01-31'").body == b"9\n"
+    session.run("ROLLBACK")

@@ -18,8 +18,8 @@ static const struct {
     {"select d, sum(k) s from db.`t` where d in (1, 2) group by d order by s;", "`t`: d in (1, 2)"},
     {"SELECT * FROM t AS x WHERE x.d BETWEEN 1 AND 2 -- a day\nFORMAT TSV",
      "x: x.d BETWEEN 1 AND 2"},
-    {"SELECT 1 FROM t x WHERE toDate(d) = {day:Date} OR NOT (k < 1e3) LIMIT 1",
-     "x: toDate(d) = {day:Date} OR NOT (k < 1e3)"},
+    {"SELECT 1 FROM t x WHERE toDate(d) = {day:Date} OR NOT (k < 1.5) LIMIT 1",
+     "x: toDate(d) = {day:Date} OR NOT (k < 1.5)"},
     {"SELECT countIf(k IN (1, 2)) FROM t WHERE d >= toDate('2024-01-01') - INTERVAL 1 DAY",
      "t: d >= toDate('2024-01-01') - INTERVAL 1 DAY"},
     /* Other rows count. */
