@@ -5,7 +5,8 @@
  *   - A subquery of a WITH, or an alias in a FROM clause, *defines* a name. That may hide a table from
  *     any other place of the text, even an earlier one, but not from its own subquery. The alias of an
  *     expression hides nothing.
- *   - A table's name still serves as a *qualifier*, as in t.c, if the table has an alias.
+ *   - A *qualifier*, as in t.c or IN t, means a table of a FROM clause that has this name, even if that
+ *     has an alias or another database.
  *   - In a join, * gives some columns their table's name.
  *
  * So a table gets its old name as an alias only if it needs one, because that alias hides others too.
@@ -235,7 +236,7 @@ static void find_subquery(struct renaming *renaming, size_t at, bool is_recursiv
 
 static void add_qualifier(struct renaming *renaming, size_t at)
 {
-    renaming->is_unclear |= renaming->items[at].is_parameter;
+    renaming->is_unclear |= renaming->items[at].is_parameter && !renaming->items[at].place;
     if (renaming->items[at].name == nullptr)
         return;
     struct use *use = use_of(renaming, renaming->items[at].name);
@@ -254,8 +255,8 @@ static void find_definitions(struct renaming *renaming)
         if (item->name == nullptr && !item->is_parameter)
             continue;
         find_subquery(renaming, at, is_recursive);
-        /* IN (t.c) has a place too, and so has the argument of a table function. */
-        if (is(renaming, at + 1, ".") && !is_in_from(item) && !is(renaming, at - 1, "INTO TABLE"))
+        if (!is_in_from(item) && !is(renaming, at - 1, "INTO TABLE") &&
+            (item->place || is(renaming, at + 1, ".")))
             add_qualifier(renaming, at);
     }
 }

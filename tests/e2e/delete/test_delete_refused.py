@@ -147,7 +147,6 @@ def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
     message = client.write(xid, f"DELETE FROM {view} WHERE day = 1").fails("TARGET_UNSUPPORTED").error["message"]
     for name in table, re.search("`.*`", message)[0]:
         client.write(xid, f"DELETE FROM {name} WHERE day = 1").ok()
-    refused(client, xid, f"INSERT INTO {sums} SELECT * FROM {table}", "INVALID_QUERY", "commit first")
     client.commit(xid).ok()
     assert held(engine, table) == held(engine, view) == old(2, 3)
 

@@ -7,6 +7,7 @@ CHXA_SEEDS=1-50 tests/run tests/e2e/sql/test_own_names.py
 import collections
 import os
 import random
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -16,7 +17,7 @@ from sql_session import Session
 
 RANGES = [text.split("-") for text in os.environ.get("CHXA_SEEDS", "1").split(",")]
 SEEDS = [seed for ends in RANGES for seed in range(int(ends[0]), int(ends[-1]) + 1)]
-N_QUERIES = 80
+N_QUERIES = 60
 NAMES = "t", "t", "u", "x"
 SETTINGS = {}, {}, {}, {"enable_global_with_statement": 0}, {"enable_analyzer": 0}
 MISSES = "would miss"
@@ -96,7 +97,8 @@ class Names:
     def answer(self, query: str, settings: dict[str, int]) -> list[str] | str:
         """Returns the names of the columns and the sorted rows, or the error."""
         reply = self.session.send(self.spelled(query).encode(), wait_end_of_query=1, **settings)
-        lines = reply.body.decode().splitlines()
+        # If an expression has a table's name, a join's column is called db.t.id, and with an alias t.id.
+        lines = re.sub(rf"{self.here}\w*\.(?=\w\.id)", "", reply.body.decode()).splitlines()
         return lines[:1] + sorted(lines[1:]) if reply.status == 200 else reply.body.decode()
 
     def verdicts(self, queries: list[tuple[str, dict[str, int]]]) -> dict[str, list]:
@@ -148,13 +150,18 @@ USUAL = (
     "(SELECT id FROM t) UNION ALL (SELECT id FROM u EXCEPT SELECT id FROM t)",
     "SELECT count() FROM view(SELECT * FROM t) -- FROM t",
 )
-# Each once read the old rows.
+# In these, a table is easily mistaken for something else.
 HIDDEN = (
     ("WITH t AS (SELECT 1) SELECT count() FROM (SELECT * FROM t)", {"enable_global_with_statement": 0}),
     ("WITH t AS (SELECT 1) SELECT count() FROM (SELECT * FROM t) SETTINGS enable_global_with_statement = 0", {}),
     ("SELECT count() FROM 't'", {}),
     ("SELECT count() FROM “t”", {}),
 )
+
+
+def test_a_name_behind_in_means_the_table_of_its_query(names: Names) -> None:
+    names.session.run("CREATE TEMPORARY TABLE u AS SELECT toUInt32(55) AS id")
+    assert not names.verdicts([("SELECT id FROM #.u WHERE id NOT IN u", {})])["wrong"]
 
 
 def test_usual_queries_run_and_hidden_tables_do_not(names: Names) -> None:

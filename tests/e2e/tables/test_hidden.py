@@ -90,7 +90,7 @@ def test_a_reload_that_reads_through_a_hidden_view(shards):
     job = Job(shards.nodes[0], "http", shards.database, "wide")
     removal = "DELETE FROM t_local ON CLUSTER 'all' WHERE day >= 3"
     load = f"INSERT INTO t SELECT * FROM {shards.hidden}.source"
-    job.run("BEGIN", removal).fails(f"{load} WHERE day > (SELECT max(day) FROM {shards.hidden}.outer)", "still see")
+    job.run("BEGIN", removal).fails(f"{load} WHERE day > (SELECT max(day) FROM {shards.hidden}.outer)", "would miss")
     job.run("BEGIN", removal, load, "COMMIT")
     assert held_by(shards, "t") == [{**old(1, 2), (3, 1): 1}, old(1, 2)]
 
