@@ -139,8 +139,8 @@ def test_a_mutation_that_would_fail_is_never_queued(engine, client):
     assert mutations(engine) == 0
 
 
-def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
-    table, sums, view = month(engine), month(engine, "sums", PLAIN), engine.table("v")
+def test_the_advice_for_views_works(engine, node, eraser):
+    table, view = month(engine), engine.table("v")
     engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = {PLAIN} {LAYOUT} POPULATE AS SELECT * FROM {table}")
     client = eraser.client(node)
     xid = days.begin(client)
