@@ -98,6 +98,7 @@ void temporary_check_read(struct native_statement *statement, const char *text, 
 {
     const struct sql_write read = {
         .text = text,
+        .turn = &statement->turn,
         .session = &statement->session,
         .options = &statement->options.own,
         .database = statement->session.database,

@@ -74,6 +74,7 @@ static void session_known(void *arg, int code, struct error *error)
     struct ch_params params = {0};
     const struct sql_write read = {
         .text = text_of(proxy),
+        .turn = &proxy->sql,
         .session = &call->session,
         .options = &proxy->in.options,
         .database = database ? database : coord_caps(proxy->api->coord)->default_database,

@@ -45,6 +45,14 @@ static bool reads_committed(const struct options *options)
     return options->committed_reads && strcmp(options->committed_reads, "1") == 0;
 }
 
+/* True if the session may have lost its transaction, and no error has told its client. */
+static bool may_be_lost(const struct sql_turn *turn, const struct options *options)
+{
+    const struct binding *binding = turn ? turn->binding : NULL;
+    return binding && (binding->state == SQL_OPEN || binding->state == SQL_RESTORED) &&
+           binding_txn(turn->coord, binding) == NULL && !reads_committed(options);
+}
+
 struct check {
     struct as_caller asked;
     struct own_question question;
@@ -57,6 +65,7 @@ struct check {
     struct query_tables tables;
     bool may_miss; /* it may read the old rows */
     bool reads_committed;
+    int64_t lost_ms; /* if it may_be_lost: the created_ms of that transaction. Else 0 */
     struct sql_renamed *renamed;
     access_cb *done;
     void *arg;
@@ -141,6 +150,14 @@ static void record_read(void *arg, const struct coord_reply *reply)
                   "statement reads. Send it %s%s, or from outside of the transaction",
                   record->xid, record->owner, config->forward ? "again" : "to ",
                   config->forward ? "" : record->owner_url);
+    else if (check->lost_ms && record &&
+             (record->state == CHXA_ABORTING || record->state == CHXA_ABORTED ||
+              record->created_ms != check->lost_ms))
+        error_set(
+            &error, CHXA_E_WRONG_STATE,
+            "transaction %s was rolled back, as after a time-out or a restart of chxad, so the "
+            "statement would miss its changes: send ROLLBACK, and run the job again",
+            record->xid);
     check_end(check, error.code, &error);
     error_clear(&error);
 }
@@ -161,7 +178,7 @@ static void find_tables(struct check *check, struct error *error)
     for (size_t i = 0; i < json_array_size(check->temporary); i++)
         json_object_del(check->tables.bare, member_at(check->temporary, i));
     bool reads = is_whole ? !query_tables_are_none(&check->tables) : !check->has_rows;
-    if (error->code == 0 && reads && may_be_elsewhere(txn))
+    if (error->code == 0 && reads && (may_be_elsewhere(txn) || check->lost_ms))
         coord_get(check->asked.coord, check->xid, record_read, check);
     else if (error->code || txn == NULL || txn->record.state != CHXA_INITIALIZED ||
              noted_reads_add(txn, &check->tables, check->database, false, reads_noted, check))
@@ -199,6 +216,7 @@ static void check_start(struct coord *coord, const struct sql_write *write, acce
         .is_read = write->head == NULL,
         .may_miss = reads_committed(write->options) || !has_changes(txn_find(coord, write->xid)),
         .reads_committed = reads_committed(write->options),
+        .lost_ms = may_be_lost(write->turn, write->options) ? write->turn->binding->created_ms : 0,
         .has_rows = write->head && write->head->verb == HEAD_INSERT && !write->head->reads,
         .done = done,
         .arg = arg};
@@ -251,6 +269,8 @@ const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller 
                                            : NULL;
     if (turn->binding == NULL && options->txn && may_be_elsewhere(txn))
         return text == NULL || may_read_table(text) ? options->txn : NULL;
+    if (text && may_be_lost(turn, options))
+        return may_read_table(text) ? turn->binding->xid : NULL;
     bool may_miss = has_changes(txn) && txn_is_open(txn) && !reads_committed(options);
     bool is_noted = txn && txn->record.state == CHXA_INITIALIZED && text;
     bool is_checked = (may_miss || is_noted) && access_owns(caller, txn->record.user) &&

@@ -121,6 +121,7 @@ void sql_renamed_clear(struct sql_renamed *renamed);
 struct sql_write {
     const char *text; /* with as many of its VALUES as have come; NULL: a read that we cannot see */
     const struct insert_head *head; /* only of VERB_INSERT */
+    const struct sql_turn *turn;    /* only of a read */
     const struct session *session;
     const struct options *options;
     const char *database; /* the current one */

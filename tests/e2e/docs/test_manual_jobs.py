@@ -86,7 +86,7 @@ def orders(engine):
 
 def test_sql(engine, ida, reader):
     engine.make("orders", "id UInt64, cents UInt64", f"ENGINE = MergeTree ORDER BY id {NO_MERGES}")
-    phases, staging, batched, failing, freeing = reader.blocks("sql.md", "Two phases")
+    phases, staging, own, batched, failing, freeing = reader.blocks("sql.md", "Two phases")
     assert reader.shell(phases.replace("/?", f"/?user={ida.name}&database={engine.database}&")) == "0\n1\n"
     reader.sql(batched)
     assert reader.column("uniqExact(_part)") == ["2"]
@@ -97,6 +97,7 @@ def test_sql(engine, ida, reader):
     ida.grant(f"ALTER DELETE ON {ida.database}.*, CREATE TEMPORARY TABLE ON *.*, TABLE ENGINE ON Memory")
     reader.sql(staging * 2)
     assert reader.column("cents") == ["250", "300", "990"]
+    assert [reader.session.run(statement).body for statement in own.split(";")[:-1]][2] == b"1\n"
     reader.session.begin("crashed")
     Client(reader.node.url, headers=ida.headers).rollback("crashed").ok()
     assert "crashed" in reader.shell(freeing, user="admin")

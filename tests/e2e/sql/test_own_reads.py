@@ -170,3 +170,15 @@ def test_a_retry_is_known_by_the_text_that_was_sent(twins: Twins) -> None:
 
 def test_the_error_of_a_write_names_the_real_table(twins: Twins) -> None:
     twins.job().run("BEGIN", NEW).fails("INSERT INTO marks SELECT typo FROM t", f"FROM {twins.engine.database}.t")
+
+
+@pytest.mark.parametrize("loss", ["rollback", "kill"])
+def test_no_read_hides_that_the_transaction_is_lost(twins: Twins, loss: str) -> None:
+    job = twins.job().run("BEGIN TRANSACTION 'x'", NEW)
+    assert job.select(IDS) == list("12345")
+    if loss == "kill":
+        twins.node.kill()
+        twins.client = Client(twins.node.start().url, headers={"X-ClickHouse-User": "twin"})
+    twins.client.rollback("x").ok()
+    assert "was rolled back" in job.refusal_of(IDS)
+    assert job.select(f"{IDS} SETTINGS chxa_committed_reads = 1") == job.run("SELECT 1", "ROLLBACK").select(IDS)
