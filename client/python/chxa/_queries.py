@@ -2,7 +2,8 @@
 """Makes a client's own queries see the changes of its open transaction.
 
 Each read gets the parameter chxa_txn, so the node shows it those changes, or refuses it. Other statements run at once,
-outside the transaction, so the node cannot check them. They are refused here if they may read a changed table.
+outside the transaction, so the node cannot check them. They are refused here if they may read a changed table,
+or if they change, move or merge its rows.
 
 A client with a session runs one query at a time, so all its queries belong to its transaction. Threads and tasks may
 share any other client. There a query belongs to the transactions that its own context has begun or written to.
@@ -33,6 +34,12 @@ _TEMPORARY = re.compile(r"\s*CREATE\s+(?:OR\s+REPLACE\s+)?TEMPORARY\s+TABLE\b", 
 _TAKES_NO_ROWS = re.compile(
     r"\s*(?:DESC|DESCRIBE|EXPLAIN|SHOW|CREATE\s+(?:\w+\s+){0,3}?VIEW(?!.*\bPOPULATE\b))\b", re.IGNORECASE | re.DOTALL
 )
+_CHANGES_ROWS = re.compile(
+    r"""\s*(?:DELETE|UPDATE|TRUNCATE|EXCHANGE|RENAME|DROP|OPTIMIZE|REPLACE|CREATE\s+OR\s+REPLACE\s+TABLE
+    |ALTER\s+TABLE\b(?=.*?\b(?:DELETE\s+(?:WHERE|IN)|UPDATE\b[^,]*=|(?:DROP|DETACH|MOVE|REPLACE)\s+PART)))""",
+    re.IGNORECASE | re.DOTALL | re.VERBOSE,
+)
+_TARGETS_END = re.compile(r"\b(?:WHERE|SET|AS)\b|\(|$", re.IGNORECASE)
 _TABLES = """
     SELECT database, name, database IN (currentDatabase(), ''),
         has_own_data OR engine = 'Memory' OR database = 'system', notEmpty(dependencies_table)
@@ -95,6 +102,14 @@ def _source_and_target(statement: str) -> tuple[str, str]:
     return statement[source.start() :], target[2].strip('`"') if target and not target[1] else ""
 
 
+def _changed_by(statement: str) -> str:
+    """Returns the part of a statement that names the tables whose stored rows it changes, or ""."""
+    first = FIRST_WORDS.match(statement)
+    code = "" if first is None or first[1].upper() == "INSERT" else _code_of(statement)
+    end = _TARGETS_END.search(code)
+    return statement[: end.start()] if end and _CHANGES_ROWS.match(code) else ""
+
+
 def _names_in(text: str) -> set[Name]:
     """All that may be a table."""
     pairs = {(first.strip('`"'), second.strip('`"')) for first, second in _QUALIFIED.findall(text)}
@@ -105,7 +120,7 @@ class _Tables:
     """What ClickHouse says of the names in a statement, for one transaction."""
 
     def __init__(self, txn: Open, source: str, target: str = "") -> None:
-        self.reads_changes = self.is_temporary = False
+        self.reads_changes = self.names_changed = self.is_temporary = False
         changed, may_lack_views = txn._changes()
         if not changed:
             return
@@ -117,6 +132,7 @@ class _Tables:
             spellings = {(database, name), ("", name)} if is_usual else {(database, name)}
             is_named, is_changed = bool(spellings & named), bool(spellings & changed)
             self.is_temporary |= (database, name) == ("", target)
+            self.names_changed |= is_named and is_changed
             self.reads_changes |= is_named and (is_changed or not has_own_rows)
             reads_any |= is_named and database not in ("", "system")
             is_blind |= is_changed and (not has_own_rows or (may_lack_views and bool(has_views)))
@@ -211,6 +227,13 @@ class Queries:
         can_name = is_read(statement) or bool(_TEMPORARY.match(_code_of(statement[:1000])))
         if can_name and len(candidates) == 1 and candidates[0]._is_at(self._url):
             return candidates[0]
+        targets = "" if can_name else _changed_by(statement)
+        for txn in candidates:
+            if targets and _Tables(txn, " ".join([targets, *names])).names_changed:
+                raise errors.Misuse(
+                    f"this statement would run at once, and miss what {txn.xid} has changed in its table. "
+                    f"Use txn.delete or txn.overwrite, or send it before or after the block"
+                )
         source, target = (statement, "") if can_name else _source_and_target(statement)
         if not source:
             return None

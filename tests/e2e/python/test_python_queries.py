@@ -149,6 +149,19 @@ def test_statements_that_run_at_once(shop, engine, node, batch):
         ):
             with pytest.raises(errors.Misuse, match="txn.insert_select"):
                 client.command(statement, {"t": "orders"} if "{t" in statement else None)
+        for statement in (
+            "EXCHANGE TABLES log AND orders",
+            "ALTER TABLE orders MOVE PARTITION tuple() TO TABLE log",
+            "ALTER TABLE `orders` UPDATE text = '' WHERE 1",
+            "ALTER TABLE orders DELETE WHERE 1",
+            f"/* all */ DELETE FROM {engine.table('orders')} WHERE 1",
+            "truncate orders",
+            "OPTIMIZE TABLE orders FINAL",
+        ):
+            with pytest.raises(errors.Misuse, match="txn.overwrite"):
+                client.command(statement)
+        client.command("DELETE FROM log WHERE text = 'orders'")
+        client.command("ALTER TABLE orders ADD COLUMN IF NOT EXISTS n UInt64")
         client.insert("log", row(3))
         client.raw_insert("log", insert_block="4,select from orders\n", fmt="CSV")
         client.command("INSERT INTO log VALUES (5, 'select from orders')")
