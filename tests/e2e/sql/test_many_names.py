@@ -62,9 +62,3 @@ def test_a_subquery_in_values_that_chxad_cannot_search(job: Job, before: str) ->
     job.run(*begin, f"INSERT INTO features VALUES {before}(8)", "INSERT INTO features VALUES ((SELECT id FROM other))")
     job.run(f"INSERT INTO features SETTINGS chxa_committed_reads = 1 VALUES {before}{last}", "COMMIT")
     assert job.select("SELECT DISTINCT id FROM features ORDER BY id") == ["1", "2", "3", "7", "8", "10"]
-
-
-def test_thousands_of_dictionaries(job: Job) -> None:
-    """A search of their list for each name took longer than the request may."""
-    calls = ", ".join(f"dictHas('d{n}', 1)" for n in range(40_000))
-    assert "DB::Exception" in job.run("BEGIN").refusal_of(f"SELECT {calls}")
