@@ -48,7 +48,7 @@ static void window_came(void *arg, int code, struct error *error, const struct t
     struct inquiry *inquiry = arg;
     if (code == 0)
         json_object_set_new(inquiry->answer, "may_deduplicate",
-                            json_boolean(window->blocks || table_window_passes_on(window, true)));
+                            json_boolean(window->blocks || table_window_passes_on(window)));
     inquiry_end(inquiry, code, code ? error_message(error) : NULL);
 }
 

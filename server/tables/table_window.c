@@ -50,9 +50,9 @@ bool table_window_may_be_unlisted(const struct ch_caps *caps)
     return caps->has_lazy_tables && ch_version_compare(caps->version, "26.11") < 0;
 }
 
-bool table_window_passes_on(const struct table_window *window, bool views_too)
+bool table_window_passes_on(const struct table_window *window)
 {
-    return (views_too && window->n_views) ||
+    return window->n_views ||
            (window->engine && chxa_has_word("Alias Distributed", window->engine, strncmp));
 }
 
@@ -96,7 +96,7 @@ static void put_table(struct buf *sql, const struct ch_caps *caps, const char *d
             "SELECT 'table' AS kind, engine, toString(%s) AS identity, engine_full,"
             " length(dependencies_table) AS a, toUInt32(now()) AS b, uptime() AS c, %s AS d"
             " FROM system.tables WHERE database = %q AND name = %q"
-            " UNION ALL SELECT 'queue', hex(zookeeper_path), '', '', queue_size, 0, 0, 0"
+            " UNION ALL SELECT 'replica', hex(zookeeper_path), '', '', 0, 0, 0, 0"
             " FROM system.replicas WHERE database = %q AND table = %q",
             caps->has_uuid ? "uuid" : "toUInt32(metadata_modification_time)", rows, database, table,
             database, table);
@@ -112,8 +112,8 @@ static void put_parts(struct buf *sql, const char *database, const char *table,
         sql_put(sql, ", %q", partitions[i]);
     sql_put(sql,
             "), partition_id, '') AS id, '', '', toUInt64(min(min_block_number)),"
-            " toUInt64(max(max_block_number)), toUInt32(min(modification_time)),"
-            " toUInt32(max(modification_time)) FROM system.parts"
+            " toUInt64(max(max_block_number)), toUInt32(max(modification_time)), 0"
+            " FROM system.parts"
             " WHERE database = %q AND table = %q AND active AND rows > 0 GROUP BY id",
             database, table);
 }
@@ -136,15 +136,13 @@ static void read_row(struct load *load, const json_t *rows, size_t row, struct t
         for (size_t i = 0; i < SETTINGS; i++)
             if (strcmp(a, names[i]) == 0)
                 load->defaults.values[i] = strtoull(b, NULL, 10);
-    } else if (strcmp(kind, "queue") == 0) {
+    } else if (strcmp(kind, "replica") == 0) {
         window->path = a;
-        window->queued = n[0];
     } else {
         window->last_block = n[1] > window->last_block ? n[1] : window->last_block;
         window->partitions =
             mem_grow(window->partitions, window->n_partitions, sizeof *window->partitions);
-        window->partitions[window->n_partitions++] =
-            (struct window_partition){a, n[0], n[1], n[2], n[3]};
+        window->partitions[window->n_partitions++] = (struct window_partition){a, n[0], n[1], n[2]};
     }
 }
 

@@ -13,7 +13,7 @@
 struct window_partition {
     const char *id;
     uint64_t first_block, last_block;
-    uint64_t oldest_s, newest_s; /* when a part was written */
+    uint64_t newest_s; /* when its last part was written */
 };
 
 struct table_window {
@@ -22,7 +22,6 @@ struct table_window {
     const char *path;         /* in ZooKeeper, in hex; "": it is not replicated */
     uint64_t blocks, seconds; /* the window's size; blocks 0: the table does not deduplicate */
     uint64_t n_views;
-    uint64_t queued;                     /* a replica's tasks */
     uint64_t started_s;                  /* when ClickHouse started */
     uint64_t last_block;                 /* of all partitions */
     struct window_partition *partitions; /* of those that were asked for, and have rows */
@@ -34,7 +33,7 @@ struct table_window {
 bool table_window_may_be_unlisted(const struct ch_caps *caps);
 
 /* True if the table gives its rows to others, which may deduplicate them. */
-bool table_window_passes_on(const struct table_window *window, bool views_too);
+bool table_window_passes_on(const struct table_window *window);
 /* Returns the partition with this id, or NULL if it has no rows. */
 const struct window_partition *table_window_partition(const struct table_window *window,
                                                       const char *id);

@@ -212,7 +212,6 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     search->target.roots = mem_array(target->n_roots, sizeof *target->roots);
     for (size_t i = 0; i < target->n_roots; i++)
         search->target.roots[search->target.n_roots++] = mem_strdup(target->roots[i]);
-    const char *write_id = search->leeway.write_id;
     const json_t *writes = search->leeway.writes;
     struct chxa_record batch = txn->record;
     batch.writes = mem_array(batch.n_writes + 1, sizeof *batch.writes);
@@ -220,8 +219,7 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     if (entry)
         batch.writes[batch.n_writes++] = *entry;
     for (size_t i = 0; entry == NULL && i < txn->record.n_writes; i++)
-        if (writes ? json_object_get(writes, txn->record.writes[i].write_id) != NULL
-                   : write_id == NULL || strcmp(txn->record.writes[i].write_id, write_id) == 0)
+        if (writes == NULL || json_object_get(writes, txn->record.writes[i].write_id))
             batch.writes[batch.n_writes++] = txn->record.writes[i];
     search->parts = record_parts(&batch, target, &search->n_parts);
     free(batch.writes);

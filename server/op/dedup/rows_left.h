@@ -32,8 +32,7 @@ struct rows_leeway {
     /* With has_defaults: the partitions that the earlier rows went to */
     char *const *partitions;
     size_t n_partitions;
-    const char *write_id;           /* or NULL; only this INSERT is the batch */
-    const json_t *writes;           /* or NULL; the same for a set of write ids */
+    const json_t *writes;           /* or NULL; only this set of write ids is the batch */
     const struct chxa_write *entry; /* or NULL; the batch, which is not yet recorded */
 };
 /* Tells whether the table has the rows that the open transaction `xid` has staged for it.

@@ -9,14 +9,6 @@
 
 #include <stdio.h>
 
-const char *token_upgrade_note_xid(const struct chxa_record *record,
-                                   char ret_xid[static CHXA_XID_BYTES_MAX + 1])
-{
-    snprintf(ret_xid, CHXA_XID_BYTES_MAX + 1, "%.200s:%lld", record->xid,
-             (long long)record->created_ms);
-    return ret_xid;
-}
-
 bool token_upgrade_xid(const struct coord *coord, const struct ch_table *table, const char *token,
                        bool is_second, char ret_xid[static CHXA_XID_BYTES_MAX + 1])
 {

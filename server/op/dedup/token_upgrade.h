@@ -13,10 +13,6 @@
 
 #define IMPLICIT_TOKEN_PREFIX "token:"
 
-/* Writes and returns the id of the record's note. */
-const char *token_upgrade_note_xid(const struct chxa_record *record,
-                                   char ret_xid[static CHXA_XID_BYTES_MAX + 1]);
-
 /* Writes the id of the token's transaction. Of the replicated tables that have one name on several
  * shards, only the first to get the token had that id. The others had a second one. Returns false if
  * the table has no such id. */

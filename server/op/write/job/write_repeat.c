@@ -206,7 +206,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     }
     /* This server's table stands for those of all shards, unless they have answered with claims. */
     bool is_seen = window->engine && (window->blocks || !witness->route ||
-                                      (repeat->witness && !table_window_passes_on(window, true)));
+                                      (repeat->witness && !table_window_passes_on(window)));
     if (is_seen && (count_parts_since(write->op.txn, earlier.last, witness) >= window->blocks ||
                     write_claims_are_idle(write, window->engine))) {
         repeat->is_first = true;
