@@ -127,6 +127,10 @@ static void read_logs(uv_work_t *work)
     json_t *kept = json_object(), *unused;
     const char *id;
     table_ids_read(lookup->paths, lookup->n_paths, lookup->question.window, kept, &lookup->error);
+    uint64_t n_ids = json_object_size(kept) + lookup->question.n_ahead;
+    for (void *at = json_object_iter(kept); at && n_ids-- > lookup->question.window;
+         at = json_object_iter_next(kept, at))
+        json_object_iter_set_new(kept, at, json_null());
     json_object_foreach (lookup->question.ids, id, unused)
         json_object_set(lookup->ids, id, json_object_get(kept, id));
     json_decref(kept);

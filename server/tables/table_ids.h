@@ -17,9 +17,10 @@ struct ids_question {
     json_t *ids;        /* as keys */
     const char *folder; /* a replicated table's, in ZooKeeper; a literal */
     uint64_t window;    /* the number of ids that a plain table keeps */
+    uint64_t n_ahead;   /* how many it is about to get */
 };
 
-/* ids: {id: the name of the part that it made}, valid during the call.
+/* ids: {id: the name of the part that it made, or null if n_ahead would push it out}, valid during the call.
  * is_behind: with ids, this replica has work left, so it may lack those parts.
  * Errors: as in ch_ask.h; IO_FAILED. */
 typedef void table_ids_cb(void *arg, int code, struct error *error, json_t *ids, bool is_behind);

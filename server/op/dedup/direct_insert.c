@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "op/dedup/dedup_step.h"
+#include "op/dedup/remembered.h"
 #include "op/dedup/rows_left.h"
 #include "op/dedup/token_upgrade.h"
 #include "sql/table_engine.h"
@@ -24,12 +25,14 @@ constexpr size_t ASKED_MAX = 3000; /* the ids must fit into a query */
 struct search {
     struct op op;
     struct direct_question question;
-    uint64_t window;    /* of a plain table */
-    size_t n_asked;     /* of the claims */
-    json_t *asked;      /* {id: its block}, for the current query */
-    json_t *known;      /* the set of the blocks whose ids the table has */
-    char **partitions;  /* of the entry's parts */
-    bool is_behind;     /* this replica may not have fetched them yet */
+    uint64_t window;   /* of a plain table */
+    size_t n_asked;    /* of the claims */
+    json_t *asked;     /* {id: its block}, for the current query */
+    json_t *known;     /* the set of the blocks whose ids the table has */
+    char **partitions; /* of the entry's parts */
+    bool is_behind;    /* this replica may not have fetched them yet */
+    bool
+        is_pushed_out; /* the transaction's earlier writes would do that to one, unless they are repeats */
     bool is_second;     /* as in token_upgrade_xid */
     bool has_old_token; /* that transaction is committed */
     enum direct_verdict verdict;
@@ -91,10 +94,12 @@ static void ids_found(void *arg, int code, struct error *error, json_t *ids, boo
     if (dedup_failure_ends_step(&search->op, code, error))
         return;
     const char *id;
-    json_t *unused;
-    json_object_foreach (ids, id, unused)
+    json_t *part;
+    json_object_foreach (ids, id, part) {
+        search->is_pushed_out |= json_is_null(part);
         json_object_set_new(search->known, json_string_value(json_object_get(search->asked, id)),
                             json_true());
+    }
     search->is_behind |= is_behind;
     if (search->n_asked < search->question.claims->n)
         op_goto(&search->op, find_ids);
@@ -119,10 +124,13 @@ static void find_ids(struct op *op)
         free(id);
     }
     const char *folder = caps->hashes_rows ? "deduplication_hashes" : "blocks";
+    int64_t n_ahead = remembered_count_ahead(op->coord, op->xid, question->table->database,
+                                             question->table->table, nullptr);
     const struct ids_question asked = {.table = question->table,
                                        .ids = search->asked,
                                        .folder = is_bare ? "async_blocks" : folder,
-                                       .window = search->window};
+                                       .window = search->window,
+                                       .n_ahead = (uint64_t)n_ahead};
     table_ids_find(op->coord->client, caps, &asked, ids_found, search);
 }
 
@@ -169,7 +177,8 @@ static void rows_found(void *arg, int code, struct error *error, enum rows_left 
         return;
     }
     bool knows_all =
-        search->has_old_token || json_object_size(search->known) == question->entry->n_parts;
+        search->has_old_token ||
+        (json_object_size(search->known) == question->entry->n_parts && !search->is_pushed_out);
     /* If the table knows the token, but not the rows, they may be others. */
     if (left == LEFT_NONE && (question->token == nullptr || search->has_old_token))
         search->verdict = DIRECT_NEW;

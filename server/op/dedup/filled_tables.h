@@ -29,6 +29,8 @@ enum memory {
     MEMORY_PROVEN, /* it has their very ids, which a DROP PART would have taken */
 };
 
+constexpr int64_t ROOM_UNLIMITED = INT64_MAX; /* a replicated table forgets only after a while */
+
 struct filled {
     char *database, *table;
     char *key;         /* the table's name in the note */
@@ -43,6 +45,8 @@ struct filled {
     bool is_asked;      /* the question is about this table, and not just about its views */
     bool forgets;       /* it is a view's, and would not drop the rows */
     enum memory memory; /* see remembered.h */
+    /* So many more blocks would push the first of the parts out of its window, and all of them. */
+    int64_t room_least, room_most;
 };
 
 struct filled_tables {

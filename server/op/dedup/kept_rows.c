@@ -183,12 +183,26 @@ static bool trusts_no_trace(const struct kept_rows_check *check)
            !(check->keeps_values && has_same_rows(check));
 }
 
+/* True if the repeat's earlier shares may push the rows out of the table's window. Only its root knows
+ * whether they are repeats too. */
+static bool may_be_pushed_out(const struct kept_rows_check *check)
+{
+    const struct filled *filled = current(check);
+    if (check->only == NULL || member_true(check->only, "is_local") || !filled->is_asked)
+        return false;
+    int64_t n_ahead = remembered_count_ahead(check->op.coord, check->repeat, filled->database,
+                                             filled->table, json_object_get(check->only, "ours"));
+    return n_ahead && n_ahead >= filled->room_least;
+}
+
 static void table_judged(struct kept_rows_check *check, enum kept_rows_verdict verdict)
 {
     const struct filled *filled = current(check);
     bool is_one = member_true(check->only, "is_one");
     if (check->is_unproven && verdict == KEPT_SOME && trusts_no_trace(check))
         verdict = KEPT_ALL;
+    if (verdict == KEPT_ALL && may_be_pushed_out(check))
+        verdict = KEPT_SOME;
     check->seen[verdict] = true;
     check->forbids_new |= filled->memory != MEMORY_NONE && verdict != KEPT_NONE;
     check->is_remembered |=

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/txn/coordinator.h"
+#include "op/txn/txn.h"
 #include "proto/member.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
@@ -124,7 +125,23 @@ static enum memory combine(enum memory one, enum memory other)
     return low >= MEMORY_ALL || high <= MEMORY_NONE ? low : MEMORY_SOME;
 }
 
-static enum memory recall(const struct seen *seen, const json_t *noted, const struct filled *filled,
+/* Widens the table's room to that of one of its parts. */
+static void note_room(const struct table_window *window, const struct part *part,
+                      struct filled *filled, bool is_first)
+{
+    if (chxa_has_prefix(window->engine, "Replicated") || part->highest == nullptr) {
+        filled->room_most = ROOM_UNLIMITED;
+        return;
+    }
+    uint64_t block = number_of(part->highest);
+    uint64_t since = window->last_block > block ? window->last_block - block : 0;
+    uint64_t left = since < window->blocks ? window->blocks - since : 0;
+    int64_t room = left < (uint64_t)ROOM_UNLIMITED ? (int64_t)left : ROOM_UNLIMITED;
+    filled->room_least = room < filled->room_least ? room : filled->room_least;
+    filled->room_most = is_first || room > filled->room_most ? room : filled->room_most;
+}
+
+static enum memory recall(const struct seen *seen, const json_t *noted, struct filled *filled,
                           uint64_t written_s, bool is_own)
 {
     enum memory memory = seen->window.blocks ? MEMORY_UNSURE : MEMORY_NONE;
@@ -137,6 +154,7 @@ static enum memory recall(const struct seen *seen, const json_t *noted, const st
         enum memory own =
             seen->ids ? recall_by_id(seen, &part) : recall_by_count(&seen->window, &part, is_own);
         memory = i ? combine(memory, own) : own;
+        note_room(&seen->window, &part, filled, i == 0);
     }
     return memory;
 }
@@ -232,6 +250,7 @@ static void recall_rest(struct remembered *remembered)
     bool is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == nullptr;
     for (; remembered->at < tables->n_filled; remembered->at++) {
         struct filled *filled = &tables->filled[remembered->at];
+        filled->room_least = filled->room_most = ROOM_UNLIMITED;
         if (filled->forgets) {
             filled->memory = MEMORY_NONE;
             continue;
@@ -280,4 +299,20 @@ bool remembered_by_none(const struct filled_tables *tables)
         if (tables->filled[i].memory != MEMORY_NONE)
             return false;
     return true;
+}
+
+int64_t remembered_count_ahead(struct coord *coord, const char *xid, const char *database,
+                               const char *table, const json_t *ours)
+{
+    const struct txn *txn = xid ? txn_find(coord, xid) : nullptr;
+    int64_t n_others = 0, n_ahead = 0;
+    for (size_t i = 0; txn && i < txn->record.n_writes; i++) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        if (json_object_get(ours, entry->write_id))
+            n_ahead = n_others;
+        else if (!entry->dropped && strcmp(entry->target.database, database) == 0 &&
+                 strcmp(entry->target.table, table) == 0)
+            n_others += (int64_t)entry->n_parts;
+    }
+    return ours ? n_ahead : n_others;
 }

@@ -23,10 +23,14 @@ void remembered_free(struct remembered *remembered);
 
 /* Errors as in ch_ask.h. */
 typedef void remembered_cb(void *arg, int code, struct error *error);
-/* Sets the `memory` of each selected table, and calls back, maybe at once. */
+/* Sets the `memory` and the room of each selected table, and calls back, maybe at once. */
 void remembered_ask(struct remembered *remembered, struct filled_tables *tables,
                     remembered_cb *done, void *arg);
 /* True if each table is known to have forgotten the parts. */
 bool remembered_by_none(const struct filled_tables *tables);
+/* Counts the parts for a table that the open transaction `xid` has staged at this node before those of
+ * `ours`, a set of write ids. If that is NULL, it counts all. */
+int64_t remembered_count_ahead(struct coord *coord, const char *xid, const char *database,
+                               const char *table, const json_t *ours);
 
 #endif

@@ -11,6 +11,7 @@
  *     │ yes
  *   drop ours                                                drop_repeats.h
  *
+ * A plain table also forgets through those of our earlier writes that are stored, so we judge them in order.
  * To store ours, the next try replaces that version of the claim. An implicit transaction is not emptied,
  * but rolled back by retried_batch.h.
  *
@@ -65,6 +66,8 @@ struct held {
     size_t claimant_bytes, table_bytes;
     const struct claimant *claimant;
     bool is_kept; /* all of that INSERT's rows are */
+    json_t
+        *rooms; /* {"database.table" that remembers it: its room, as in struct filled}; or NULL */
 };
 
 struct taken_claims {
@@ -304,6 +307,7 @@ static void clear_try(struct taken_claims *taken)
 {
     for (size_t i = 0; taken->held && i < taken->claims.n; i++) {
         json_decref(taken->held[i].meta);
+        json_decref(taken->held[i].rooms);
         free(taken->held[i].key);
     }
     while (taken->claimants) {
@@ -633,10 +637,30 @@ static json_t *question_of(const struct taken_claims *taken)
     return only;
 }
 
+/* Gives the claims of the current range the rooms of the tables that were asked. */
+static void note_rooms(struct taken_claims *taken)
+{
+    json_t *rooms = mem_made(json_object());
+    for (size_t i = 0; i < taken->asked.n_filled; i++) {
+        const struct filled *filled = &taken->asked.filled[i];
+        char *path = mem_printf("%s.%s", filled->database, filled->table);
+        json_int_t least = filled->is_asked ? filled->room_least : ROOM_UNLIMITED;
+        if (filled->memory != MEMORY_NONE)
+            json_object_set_new(
+                rooms, path,
+                json_pack("{s:I, s:I}", "least", least, "most", (json_int_t)filled->room_most));
+        free(path);
+    }
+    for (size_t i = taken->at; i < taken->end; i++)
+        taken->sorted[i]->rooms = json_incref(rooms);
+    json_decref(rooms);
+}
+
 static void memory_known(void *arg, int code, struct error *error)
 {
     struct taken_claims *taken = arg;
     bool is_forgotten = taken->asked.n_filled && remembered_by_none(&taken->asked);
+    note_rooms(taken);
     filled_tables_clear(&taken->asked);
     if (code)
         end_busy(taken, error_message(error));
@@ -749,6 +773,35 @@ static const char *obstacle(const struct taken_claims *taken, const struct held 
     return drop_repeats_obstacle(taken->txn, held->write);
 }
 
+/* Adds the entry's parts to those that its table gets, unless they will leave no ids there. */
+static void count_ahead(const struct taken_claims *taken, const struct chxa_write *entry,
+                        json_t *ahead)
+{
+    if (entry->dropped || first_entry(taken, entry->write_id)->claim == nullptr ||
+        json_object_get(taken->repeats, entry->write_id))
+        return;
+    char *path = mem_printf("%s.%s", entry->target.database, entry->target.table);
+    json_object_set_new(ahead, path,
+                        json_integer(member_number(ahead, path) + (json_int_t)entry->n_parts));
+    free(path);
+}
+
+/* Lets the tables forget the claim's INSERT, as far as they would by getting these parts first. */
+static void push_out(struct held *held, const json_t *ahead)
+{
+    bool is_out = json_object_size(held->rooms) != 0;
+    const char *path;
+    json_t *room;
+    json_object_foreach (held->rooms, path, room) {
+        int64_t n_parts = member_number(ahead, path);
+        is_out &= n_parts && n_parts >= member_number(room, "most");
+        if (n_parts && n_parts >= member_number(room, "least"))
+            held->is_kept = false;
+    }
+    if (is_out)
+        held->state = HELD_STALE;
+}
+
 /* Decides about the write with these claims. Returns false if it has refused the transaction. */
 static bool judge_write(struct taken_claims *taken, const struct held *first,
                         const struct held *end)
@@ -766,7 +819,8 @@ static bool judge_write(struct taken_claims *taken, const struct held *first,
     if (taker == nullptr)
         return true;
     const char *why = taker->is_repeat && !is_whole
-                          ? "only some of its tables have the earlier rows"
+                          ? "only some of its tables have the earlier rows, or would keep them in "
+                            "their deduplication window after the transaction's other writes"
                           : obstacle(taken, taker);
     if (why) {
         refuse(taken, taker, CHXA_COMMITTED, why);
@@ -792,12 +846,29 @@ static const struct held *find_regrouped(const struct taken_claims *taken)
     return has_other && txn_claims_may_have_twins(&taken->txn->record) ? repeat : nullptr;
 }
 
+/* The claims of the last write come first. Returns false if it has refused the transaction. */
+static bool judge_in_order(struct taken_claims *taken)
+{
+    json_t *ahead = mem_made(json_object());
+    const struct chxa_write *entry = taken->txn->record.writes;
+    bool goes_on = true;
+    for (struct held *first = taken->held + taken->claims.n; goes_on && first > taken->held;) {
+        const struct held *end = first;
+        for (; entry < end[-1].write; entry++)
+            count_ahead(taken, entry, ahead);
+        while (first > taken->held && first[-1].write == end[-1].write)
+            push_out(--first, ahead);
+        goes_on = judge_write(taken, first, end);
+    }
+    json_decref(ahead);
+    return goes_on;
+}
+
 static void judge_writes(struct op *op)
 {
     struct taken_claims *taken = (struct taken_claims *)op;
-    for (size_t i = 0; i < taken->claims.n; i = end_of_write(taken, i))
-        if (!judge_write(taken, &taken->held[i], &taken->held[end_of_write(taken, i)]))
-            return;
+    if (!judge_in_order(taken))
+        return;
     void *first = json_object_iter(taken->repeats);
     const struct held *regrouped = find_regrouped(taken);
     if (first == nullptr || taken->foreseen) {

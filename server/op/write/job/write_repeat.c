@@ -308,7 +308,7 @@ static void direct_judged(void *arg, int code, struct error *error, enum direct_
             "%s. Nothing of it was inserted. " REPEAT_ADVICE,
             verdict == DIRECT_STORED
                 ? "the table has its rows, but its views, other shards or other replicas may not"
-                : "the table may not have all of its rows");
+                : "the table may not have all of its rows, or may forget them first");
         write_unstage(write);
     }
 }
