@@ -412,6 +412,25 @@ static uint64_t name_views(struct coord_write *write)
     return sum;
 }
 
+/* The same for the views on its shards. It does not depend on which of them have got rows. */
+static uint64_t name_views_of_shares(const struct chxa_shares *shares)
+{
+    json_t *tables = mem_made(json_object()), *partitions;
+    const char *table;
+    uint64_t sum = 0;
+    for (const struct chxa_share *it = shares->items; it < shares->items + shares->n; it++) {
+        json_object_foreach (it->views, table, partitions)
+            if (json_string_length(partitions))
+                json_object_set_new(tables, table, json_true());
+        if (it->rows == 0 && it->table && it->partitions && *it->partitions)
+            json_object_set_new(tables, it->table, json_true());
+    }
+    json_object_foreach (tables, table, partitions)
+        sum += (uint64_t)name_text(table);
+    json_decref(tables);
+    return sum;
+}
+
 /* Makes the claims for the graph's table `at`. There are none if its shards do not deduplicate. */
 static void claim_rows(struct coord_write *write, size_t at, struct claim claim)
 {
@@ -424,7 +443,7 @@ static void claim_rows(struct coord_write *write, size_t at, struct claim claim)
     /* Behind a view, or by rand(), the token of other rows may reach places that do not know it. */
     int64_t request = repeat->token ? write_claims_token_key(write) : 0;
     if (repeat->token && (claim.on_shards || claim.by_view))
-        claim.proof = hex((uint64_t)request, proof);
+        claim.proof = hex((uint64_t)request + name_views_of_shares(&write->write.sent), proof);
     /* The root does not see the views of a share, so it would overlook a new one. */
     uint64_t views = write->share.hop && repeat->token == nullptr ? name_views(write) : 0;
     if (repeat->token == nullptr && hides_rows(write)) {

@@ -277,8 +277,7 @@ void write_repeat(struct op *op)
 static bool is_alone(struct coord_write *write)
 {
     const struct txn_target *target = write->target;
-    bool views_count = write->repeat.scope == DEDUP_VIEWS_TOO || removal_in(&write->op.txn->record);
-    for (size_t i = 1; views_count && i < n_filled(write); i++)
+    for (size_t i = 1; i < n_filled(write); i++)
         if (filled_at(write, i).entry->rows)
             return false;
     return write->share.hop == 0 && write->write.shares == nullptr &&
