@@ -465,12 +465,29 @@ static void claim_rows(struct coord_write *write, size_t at, struct claim claim)
         claim_inbox(write, at, claim);
 }
 
+/* True if ClickHouse may store a repeat in the graph's table `at`, or behind it, because no table on the way
+ * deduplicates. from: the first view that can read it. */
+static bool lets_repeat_in(struct coord_write *write, size_t at, size_t from)
+{
+    const struct view_graph *graph = write->graph;
+    const struct ch_table *table = &graph->tables[at];
+    if (may_deduplicate(write, table) && (!table->route || at == 0 || write->repeat.token))
+        return false;
+    bool lets = filled_at(write, at).entry->rows != 0;
+    for (size_t i = from; !lets && i < graph->n_views; i++)
+        lets = strcmp(graph->views[i].from_database, table->database) == 0 &&
+               strcmp(graph->views[i].from_table, table->table) == 0 &&
+               lets_repeat_in(write, graph->views[i].target, i + 1);
+    return lets;
+}
+
 /* The views of a table that drops a block get none of it. Otherwise each of their tables decides by itself. */
 void write_claims_make(struct coord_write *write)
 {
     struct write_repeat *repeat = &write->repeat;
     bool views_too = repeat->scope == DEDUP_VIEWS_TOO;
-    bool is_sure = repeat->token || repeat->queue != DEDUP_BY_FLUSH;
+    bool is_sure = (repeat->token || repeat->queue != DEDUP_BY_FLUSH) &&
+                   !(views_too && lets_repeat_in(write, 0, 0));
     claims_clear(&repeat->claims);
     for (size_t i = 0; i < (views_too ? n_filled(write) : 1); i++) {
         const struct filled filled = filled_at(write, i);
