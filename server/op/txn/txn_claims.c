@@ -70,13 +70,59 @@ static bool is_replaced(const struct chxa_record *record, const struct chxa_writ
     return covers;
 }
 
+/* The same for the rows that a view has made of it in the claim's table. */
+static bool is_view_replaced(const struct chxa_record *record, const struct chxa_write *write,
+                             const struct claim *claim)
+{
+    json_t *table = mem_made(json_object());
+    char *name = mem_printf("%s.%s", claim->database, claim->table);
+    json_object_set_new(table, name, json_true());
+    bool is = false;
+    for (const struct chxa_write *it = record->writes;
+         !is && it < record->writes + record->n_writes; it++) {
+        if (it->dropped || !delete_names_table(table, it))
+            continue;
+        if (claim->on_shards)
+            is = it->sent.n && it->seq <= write->seq &&
+                 (it->condition || (it->truncates && !it->drops));
+        else if (strcmp(it->write_id, write->write_id) == 0)
+            is = is_replaced(record, it);
+    }
+    free(name);
+    json_decref(table);
+    return is;
+}
+
+/* Appends the write's claims, except those for a view's table that a second run would reload. */
+static void collect_write(const struct chxa_record *record, const struct chxa_write *write,
+                          struct claims *claims)
+{
+    size_t n = claims->n;
+    struct claim judged = {};
+    bool is_left_out = false;
+    claims_of_entry(write, claims);
+    if (!removal_in(record))
+        return;
+    for (size_t i = n; i < claims->n; i++) {
+        const struct claim claim = claims->items[i];
+        /* A list has each text only once. */
+        if (claim.by_view && (claim.database != judged.database || claim.table != judged.table)) {
+            is_left_out = is_view_replaced(record, write, &claim);
+            judged = claim;
+        }
+        if (!claim.by_view || !is_left_out)
+            claims->items[n++] = claim;
+    }
+    claims->n = n;
+}
+
 void txn_claims_collect(const struct chxa_record *record, struct claims *claims)
 {
     size_t i = txn_claims_are_needed(record, false) ? record->n_writes : 0;
     while (i-- > 0 && claims->n < CLAIMS_MAX) {
         const struct chxa_write *write = &record->writes[i];
         if (write->claim && !write->dropped && !is_replaced(record, write))
-            claims_of_entry(write, claims);
+            collect_write(record, write, claims);
     }
 }
 
