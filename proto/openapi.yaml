@@ -1745,7 +1745,7 @@ components:
         discarded_rows: {$ref: "#/components/schemas/Count"}
         repeats:
           type: object
-          description: Only if the prepare or commit has dropped writes as repeats. They stay in `writes`, without rows.
+          description: Only if writes were dropped as repeats, usually by the prepare or commit. They stay in `writes`, without rows.
           required: [count, writes]
           properties:
             count: {$ref: "#/components/schemas/Count"}

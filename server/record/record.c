@@ -998,8 +998,10 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
         json_object_set_new(json, "placed", json_true());
     if (record->compact)
         json_object_set_new(json, "compact", json_true());
-    if (record->repeats)
-        json_object_set_new(json, "repeats", json_loads(record->repeats, 0, NULL));
+    char *repeats = record->repeats ? mem_strdup(record->repeats) : repeats_of(record);
+    if (repeats)
+        json_object_set_new(json, "repeats", json_loads(repeats, 0, NULL));
+    free(repeats);
     put_copies(json, record);
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",

@@ -111,6 +111,8 @@ int load_select(struct load *load);
 /* Notes a file that a write has sent. */
 void load_repeats_note(struct load *load, const char *write_id, const struct load_file *file,
                        uint64_t body_bytes, bool has_rows);
+/* True if the node has dropped this write at once, as it does with the repeat of a direct INSERT. */
+bool load_repeats_include(struct load *load, const char *write_id);
 /* After the prepare or the commit: names the files that it has dropped, and corrects the totals. */
 void load_repeats_report(struct load *load);
 

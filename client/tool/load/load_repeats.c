@@ -17,6 +17,27 @@ void load_repeats_note(struct load *load, const char *write_id, const struct loa
                                            (json_int_t)body_bytes, has_rows));
 }
 
+bool load_repeats_include(struct load *load, const char *write_id)
+{
+    struct chxa_error error;
+    json_t *record = nullptr;
+    if (ask(load->tool, load->owner_url, "GET", ask_txn_path(load->xid, ""), nullptr, &record,
+            &error) != TOOL_OK)
+        return false;
+    const json_t *repeats = json_object_get(record, "repeats"),
+                 *listed = json_object_get(repeats, "writes"),
+                 *writes = json_object_get(record, "writes");
+    for (size_t i = 0; i < json_array_size(listed); i++)
+        if (strcmp(member_text(json_array_get(listed, i), "write_id"), write_id) == 0)
+            return true;
+    /* Only the first ones are listed. But each write without rows may be counted. */
+    int64_t n_empty = 0;
+    for (size_t i = 0; i < json_array_size(writes); i++)
+        n_empty += *member_text(json_array_get(writes, i), "view") == '\0' &&
+                   member_number(json_array_get(writes, i), "rows") == 0;
+    return n_empty && n_empty == member_number(repeats, "count");
+}
+
 /* The record lists only the first repeats, but each has become a write without rows. */
 static void report_write(struct load *load, const json_t *write, const json_t *listed)
 {

@@ -288,7 +288,8 @@ static int check_stored(struct body *body, const struct chxa_written *written)
     struct load *load = body->load;
     const char *name = name_of(body, body->n);
     if (!load_reading_allows_errors(&load->reading) || !body->is_counted ||
-        written->rows >= body->rows.n)
+        written->rows >= body->rows.n ||
+        (written->rows == 0 && load_repeats_include(load, body->write_id)))
         return TOOL_OK;
     if (written->rows > 0 || *load->past) {
         load_report_loss(
