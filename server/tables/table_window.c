@@ -88,9 +88,9 @@ static void put_defaults(struct buf *sql, const struct ch_caps *caps)
 static void put_table(struct buf *sql, const struct ch_caps *caps, const char *database,
                       const char *table, bool with_parts)
 {
-    /* A lazy table may also be loaded between the two halves of the query. */
+    /* A lazy table may also be loaded while the query runs. A count that is unknown is not 0. */
     const char *rows = with_parts && caps->has_lazy_tables
-                           ? "if(engine LIKE '%MergeTree', ifNull(total_rows, 0), 0)"
+                           ? "if(engine LIKE '%MergeTree', ifNull(total_rows, 1), 0)"
                            : "0";
     sql_put(sql,
             "SELECT 'table' AS kind, engine, toString(%s) AS identity, engine_full,"
@@ -175,6 +175,15 @@ static void woken(void *arg, const struct ch_answer *answer)
         ask(arg, true);
 }
 
+static void load_end(struct load *load, int code, struct error *error, struct table_window *window)
+{
+    load->done(load->arg, code, error, window);
+    free(window->partitions);
+    free(load->sql);
+    free(load->wake);
+    free(load);
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct load *load = arg;
@@ -182,12 +191,20 @@ static void answered(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
         read_row(load, answer->rows, i, &window);
     window.is_unlisted &= window.n_partitions == 0;
-    if (load->wake && window.engine &&
-        (window.is_unlisted || strcmp(window.engine, "TableProxy") == 0)) {
-        /* Until its first use, such a table shows neither its engine nor its parts. */
+    /* Until its first use, a lazy table shows neither its engine, nor its replica, nor its parts. */
+    bool is_unloaded = window.engine && strcmp(window.engine, "TableProxy") == 0;
+    bool is_replicated = window.engine && chxa_has_prefix(window.engine, "Replicated");
+    if (load->wake && (is_unloaded || window.is_unlisted || (is_replicated && !*window.path))) {
         ch_select_tables(load->client, CH_ROWS("n"), woken, load, "%s", load->wake);
         mem_replace(&load->wake, NULL);
         free(window.partitions);
+        return;
+    }
+    if (is_unloaded) { /* it would look like one without a window */
+        struct error error = {};
+        error_set(&error, CHXA_E_BUSY, "ClickHouse has not loaded the table yet");
+        load_end(load, error.code, &error, &window);
+        error_clear(&error);
         return;
     }
     if (load->asks_defaults && window.engine) {
@@ -200,15 +217,10 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     }
     if (window.engine && strstr(window.engine, "MergeTree")) {
-        bool is_replicated = chxa_has_prefix(window.engine, "Replicated");
         window.blocks = value_of(load, is_replicated ? REPLICATED_BLOCKS : PLAIN_BLOCKS);
         window.seconds = value_of(load, REPLICATED_SECONDS);
     }
-    load->done(load->arg, answer->code, answer->error, &window);
-    free(window.partitions);
-    free(load->sql);
-    free(load->wake);
-    free(load);
+    load_end(load, answer->code, answer->error, &window);
 }
 
 void table_window_load(struct ch_client *client, const struct ch_caps *caps, const char *database,

@@ -42,7 +42,7 @@ bool table_window_has_passed(const struct table_window *window,
                              const struct window_partition *partition, uint64_t block,
                              uint64_t written_s);
 
-/* The window is valid during the call. Errors as in ch_ask.h. */
+/* The window is valid during the call. Errors as in ch_ask.h; BUSY: the table is not loaded. */
 typedef void table_window_cb(void *arg, int code, struct error *error,
                              const struct table_window *window);
 #define TABLE_ALL_PARTITIONS SIZE_MAX /* as n_partitions */

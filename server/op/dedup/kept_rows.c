@@ -325,6 +325,14 @@ static void ask_about_parts(struct kept_rows_check *check, const struct table_wi
     op_goto(&check->op, *check->path ? read_tasks : find_fate);
 }
 
+/* True if the repeat has staged rows for the current table here, so that it was there a moment ago. */
+static bool is_staged_here(const struct kept_rows_check *check)
+{
+    const struct filled *filled = current(check);
+    return check->only && remembered_count_ahead(check->op.coord, check->repeat, filled->database,
+                                                 filled->table, nullptr);
+}
+
 /* Compares the table with the one in the note. Its name is not enough: it may have been created
  * again, and at another node it may belong to another shard. */
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
@@ -343,6 +351,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         table_judged(check, current(check)->forgets ? KEPT_ALL : KEPT_UNSEEN);
     else if (window->engine && check->is_another && !is_replica && is_load(check))
         goto_count(check, REACH_TABLE);
+    else if (window->engine == NULL && is_staged_here(check))
+        end_busy(check, "Their table is missing, and may only be detached");
     else if (window->engine == NULL || (check->is_another && !is_replica))
         table_judged(check, KEPT_NONE);
     else if (window->is_unlisted || json_array_size(current(check)->parts) == 0)
