@@ -76,7 +76,8 @@ def test_a_direct_first_attempt_is_not_doubled(start_shards):
 def test_a_token_is_new_to_other_tables_on_the_shards(start_shards):
     shards = start_shards(2, 1)
     table, other = (shards.make(name, "k UInt32", engine="ReplicatedMergeTree") for name in ("t", "next"))
-    job = Job(shards.nodes[0], "http", "default", user="default", implicit_transaction=1, insert_deduplication_token="a")
+    settings = {"implicit_transaction": 1, "insert_deduplication_token": "a"}
+    job = Job(shards.nodes[0], "http", "default", user="default", **settings)
     job.run(f"INSERT INTO {table} VALUES (1), (2)")
     shards.query_all(f"EXCHANGE TABLES {table} AND {other}")
     job.run(*[f"INSERT INTO {table} VALUES (1), (2)"] * 2)
@@ -84,12 +85,50 @@ def test_a_token_is_new_to_other_tables_on_the_shards(start_shards):
 
 
 @pytest.mark.slow
-def test_a_repeat_is_not_kept_from_a_new_view_of_the_shards(start_shards):
+@pytest.mark.parametrize("has_token", [False, True])
+def test_a_repeat_is_not_kept_from_a_new_view_of_the_shards(start_shards, has_token):
     shards = start_shards(2, 1)
     table, _ = (shards.make(name, "k UInt32", engine="ReplicatedMergeTree") for name in ("t", "seen"))
-    job, insert = Job(shards.nodes[0], "http", "default", user="default"), f"INSERT INTO {table} VALUES (1), (2)"
-    job.run("BEGIN", insert, "COMMIT")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    plainly = Job(shards.servers[0], "http", "default", user="admin", **DIRECTLY)
+
+    def insert(into, key):
+        token = {"insert_deduplication_token": str(key)} if has_token else {}
+        return into.run(f"INSERT INTO {table} VALUES ({key}), ({key + 1})", **token)
+
+    insert(job.run("BEGIN"), 1).run("COMMIT")
+    insert(plainly, 5)
     shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.seen_local AS SELECT k FROM {db}.t_local")
-    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
-    job.run(*["BEGIN", f"INSERT INTO {table} VALUES (3), (4)", "COMMIT"] * 2)
-    assert (shards.counts("t_local"), shards.counts("seen_local")) == ([2, 2], [1, 1])
+    insert(job.run("BEGIN"), 1).fails("COMMIT", REPEAT)
+    for _ in range(2):
+        insert(job.run("BEGIN"), 3).run("COMMIT")
+    insert(plainly, 5)
+    assert (shards.counts("t_local"), shards.counts("seen_local")) == ([3, 3], [2, 2])
+
+
+@pytest.mark.slow
+def test_a_job_that_moves_the_windows_of_its_shards(start_shards):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", f"ORDER BY k SETTINGS non_{WINDOW} = 2")
+    job = Job(shards.nodes[0], "http", "default", user="default", async_insert=0)
+    first, second, third = (f"INSERT INTO {table} VALUES ({key})" for key in (1, 3, 5))
+    job.run("BEGIN", first, "COMMIT", "BEGIN", second, third, first).fails("COMMIT", REPEAT, "window")
+    job.run("BEGIN", second, first, "COMMIT")
+    assert sum(shards.counts("t_local")) == 2
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    job.run(*["BEGIN", second, third, "COMMIT"] * 2)
+    assert sum(shards.counts("t_local")) == 2
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    Job(shards.servers[0], "http", "default", user="admin", **DIRECTLY).run(first, second, third, first)
+    assert sum(shards.counts("t_local")) == 4
+
+
+@pytest.mark.slow
+def test_a_reload_through_null_tables_on_the_shards(start_shards):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    source = shards.make("source", "k UInt32", order="", engine="Null")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.t_local AS SELECT k FROM {db}.source_local")
+    job = Job(shards.nodes[0], "http", "default", user="admin", deduplicate_blocks_in_dependent_materialized_views=1)
+    job.run(*["BEGIN", f"DELETE FROM {table} WHERE k < 9", f"INSERT INTO {source} VALUES (1), (2)", "COMMIT"] * 2)
+    assert shards.counts("t_local") == [1, 1]

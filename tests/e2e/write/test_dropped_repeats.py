@@ -6,6 +6,7 @@ import uuid
 
 import pytest
 
+from callers import new_name
 from inbox_users import engine  # noqa: F401
 from jobs import Job
 from native_clients import start_native  # noqa: F401
@@ -18,6 +19,7 @@ WINDOW = f"{PLAIN} SETTINGS non_replicated_deduplication_window = 1000"
 REPLICATED = "ENGINE = ReplicatedMergeTree('/dropped/{database}/{table}', 'r') ORDER BY k"
 EAGER = "old_parts_lifetime = 0, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
 REPEAT = "looks like a repeat"
+VIEWS_TOO = "deduplicate_blocks_in_dependent_materialized_views"
 TWIN = {"X-ClickHouse-User": "twin"}
 
 kinds = pytest.mark.parametrize("definition", [REPLICATED, WINDOW], ids=["replicated", "window"])
@@ -134,6 +136,94 @@ def test_views_that_do_not_deduplicate_must_have_the_rows_too(engine, node):  # 
     job.run("BEGIN", insert(table, 2), "COMMIT")
     engine.query(create.format(engine.table("second"), later))
     job.run("BEGIN", insert(table, 2)).fails("COMMIT", REPEAT, "its views other ones")
+
+
+def add_view(engine, source, definition):
+    """Returns the view's table."""
+    table = engine.make(new_name(), "k UInt32", definition)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT k FROM {source}")
+    return table
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize(
+    "runs", [([1], [2, 3, 1]), ([1], [2, 1]), ([1, 2], [1, 2, 3]), ([1, 2], [3, 1, 2]), ([1, 2], [2, 1])], ids=str
+)
+def test_its_own_inserts_move_the_window(engine, node, runs):  # noqa: F811
+    staged, direct = (engine.make(name, "k UInt32", WINDOW.replace("1000", "2")) for name in ("staged", "direct"))
+    job, plainly = (Job(one, "http", engine.database, async_insert=0) for one in (node, engine.server))
+    for run in runs:
+        job.run("BEGIN", *(insert(staged, key) for key in run), "COMMIT")
+        plainly.run(*(insert(direct, key) for key in run))
+    assert keys(engine, staged) == keys(engine, direct)
+
+
+@pytest.mark.both_pairs
+def test_a_repeat_that_its_own_inserts_may_have_pushed_out_is_refused(engine, node):  # noqa: F811
+    """Of a direct INSERT, and of one with two blocks. ClickHouse stores both."""
+    definition = WINDOW.replace("1000", "2").replace("ORDER BY", "PARTITION BY k ORDER BY")
+    table, token = engine.make("t", "k UInt32", definition), {"insert_deduplication_token": "a"}
+    job, plainly = (Job(one, "http", engine.database, async_insert=0) for one in (node, engine.server))
+    plainly.run(insert(table, 1), **token)
+    job.run("BEGIN", insert(table, 2)).run(insert(table, 1), **token).run("ROLLBACK")
+    job.run("BEGIN", insert(table, 2), insert(table, 3)).fails(insert(table, 1), REPEAT, **token)
+    plainly.run(insert(table, 2), insert(table, 3)).run(insert(table, 1), **token)
+    assert keys(engine, table) == [1, 1, 2, 3]
+    job.run("BEGIN", insert(table, "4), (5"), "COMMIT")
+    job.run("BEGIN", insert(table, 6), insert(table, "4), (5")).fails("COMMIT", REPEAT, "window")
+
+
+@pytest.mark.both_pairs
+def test_a_new_view_does_not_miss_the_repeat_of_a_direct_insert(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32", REPLICATED)
+    settings = {VIEWS_TOO: 0, "async_insert": 0, "insert_deduplication_token": "a"}
+    job, plainly = (Job(one, "http", engine.database, **settings) for one in (node, engine.server))
+    plainly.run(insert(table, 1))
+    seen = add_view(engine, table, PLAIN)
+    job.run("BEGIN").fails(insert(table, 1), REPEAT, "its views")
+    plainly.run(insert(table, 1))
+    assert (keys(engine, table), keys(engine, seen)) == ([1], [1])
+
+
+@pytest.mark.both_pairs
+def test_a_view_that_would_store_the_repeat_counts_in_any_order(engine, node):  # noqa: F811
+    settings = {VIEWS_TOO: 1, "async_insert": 0}
+    job, plainly = (Job(one, "http", engine.database, **settings) for one in (node, engine.server))
+    for order in (REPLICATED, PLAIN), (PLAIN, REPLICATED):
+        source, tables = engine.make(new_name(), "k UInt32", "ENGINE = Null"), {}
+        for place, definition in enumerate(order):
+            table = tables[definition] = engine.make(f"t{place}_{new_name()}", "k UInt32", definition)
+            view = engine.table(f"v{place}_{new_name()}")
+            engine.query(f"CREATE MATERIALIZED VIEW {view} TO {table} AS SELECT k FROM {source}")
+        job.run("BEGIN", insert(source, 1), "COMMIT", "BEGIN", insert(source, 1)).fails("COMMIT", REPEAT, "only a view")
+        plainly.run(insert(source, 2), insert(source, 2))
+        assert (keys(engine, tables[REPLICATED]), keys(engine, tables[PLAIN])) == ([1, 2], [1, 2, 2])
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("removal", ["DELETE FROM {} WHERE k < 9", "TRUNCATE TABLE {}"])
+def test_a_reload_through_a_null_table(engine, node, removal):  # noqa: F811
+    """Directly, each run needs a token of its own, because a DELETE leaves the ids."""
+    sources = [engine.make(name, "k UInt32", "ENGINE = Null") for name in ("staged", "direct")]
+    staged, direct = (add_view(engine, source, REPLICATED) for source in sources)
+    settings = {VIEWS_TOO: 1, "async_insert": 0}
+    job, plainly = (Job(one, "http", engine.database, **settings) for one in (node, engine.server))
+    for run in "ab":
+        job.run("BEGIN", removal.format(staged), insert(sources[0], 1), "COMMIT")
+        engine.query(removal.format(direct))
+        plainly.run(insert(sources[1], 1), insert_deduplication_token=run)
+        assert keys(engine, staged) == keys(engine, direct) == [1]
+
+
+def test_a_lenient_load_skips_the_repeat_of_a_direct_insert(engine, node, home):  # noqa: F811
+    table, file = engine.make("t", "k UInt32", REPLICATED), home / "a.csv"
+    file.write_text("k\n1\n")
+    for _ in range(2):
+        engine.query(insert(table, 1), settings={"insert_deduplication_token": "a", "async_insert": 0})
+    settings = "--setting", "insert_deduplication_token=a", "--setting", "input_format_allow_errors_num=5"
+    done = Tool(node.url)("load", "-t", f"{engine.database}.t", *settings, file)
+    assert "a.csv is skipped" in " ".join(done.err.split())
+    assert keys(engine, table) == [1]
 
 
 def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
