@@ -75,7 +75,8 @@ static char *take_name(const struct scan *scan, struct insert_lexer *lexer, enum
         return mem_strdup(value);
     struct token token = insert_lexer_next(lexer);
     const char *text = lexer->text + token.begin;
-    if (token.kind == TOKEN_STRING && chxa_has_prefix(text, "“"))
+    if (token.kind == TOKEN_STRING && token.end - token.begin >= strlen("“”") &&
+        chxa_has_prefix(text, "“"))
         return mem_strndup(text + strlen("“"), token.end - token.begin - strlen("“”"));
     if (token.kind == TOKEN_STRING && *text == '\'' && place != PLACE_IN)
         token.kind = TOKEN_QUOTED;

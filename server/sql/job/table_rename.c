@@ -111,10 +111,10 @@ static void read_items(struct renaming *renaming)
         struct item item = {walk->token, token_name(&lexer, &walk->token), .place = walk->place};
         if (walk_is_at(walk, "{"))
             take_parameter(renaming, &item);
-        renaming->is_unclear |= item.token.kind == TOKEN_QUOTED
-                                    ? item.name == nullptr
-                                    : item.token.kind == TOKEN_STRING &&
-                                          chxa_has_prefix(lexer.text + item.token.begin, "“");
+        bool is_typographic = item.token.kind == TOKEN_STRING &&
+                              item.token.end - item.token.begin >= strlen("“”") &&
+                              chxa_has_prefix(lexer.text + item.token.begin, "“");
+        renaming->is_unclear |= is_typographic || (item.token.kind == TOKEN_QUOTED && !item.name);
         add_item(renaming, renaming->n_items++, item);
     }
     renaming->is_unclear |= walk->token.kind == TOKEN_ERROR;
