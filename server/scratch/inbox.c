@@ -6,7 +6,6 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/outbox.h"
 #include "scratch/seal.h"
@@ -56,17 +55,6 @@ void inbox_put_grant(const char *database, const char *user, struct buf *sql)
 }
 
 /* ---- columns ---- */
-
-/* Returns a column's type. In a table's schema, a column is [type, stored, rule]. */
-static const char *type_of(const json_t *column)
-{
-    return member_at(column, 0);
-}
-
-static const char *rule_of(const json_t *column)
-{
-    return member_at(column, 2);
-}
 
 void inbox_columns_clear(struct inbox_columns *columns)
 {
@@ -133,19 +121,15 @@ static bool names_column(const char *text, size_t len, const char *column)
 static int check_expressions(const struct ch_table *table, const struct inbox_columns *ordinary,
                              const char *list, size_t len, struct error *error)
 {
-    json_t *schema = json_loads(table->schema, 0, NULL);
     bool matches = names_column(list, len, "COLUMNS") || names_column(list, len, "columns");
-    const char *name;
-    json_t *column;
-    json_object_foreach (json_object_get(schema, "columns"), name, column)
-        if (error->code == 0 && !inbox_columns_have(ordinary, name) &&
-            (matches || names_column(list, len, name) ||
-             chxa_has_prefix(rule_of(column), EPHEMERAL)))
+    structure_foreach (table->structure, column)
+        if (error->code == 0 && !inbox_columns_have(ordinary, column->name) &&
+            (matches || names_column(list, len, column->name) ||
+             chxa_has_prefix(column->rule, EPHEMERAL)))
             error_set(error, CHXA_E_INVALID_QUERY,
                       "chxad cannot tell whether the list of columns includes %s: list the columns "
                       "by their names, and put a name with a dot into backticks",
-                      name);
-    json_decref(schema);
+                      column->name);
     return error->code;
 }
 
@@ -179,10 +163,10 @@ static size_t before_ttl(const char *text, const char *end)
 
 /* Returns "DEFAULT expression" or the like, malloc'd; "" if the column has none. A secret is only in
  * the text from ClickHouse's file. */
-static char *default_of(const struct ch_table *table, const char *name, const json_t *column)
+static char *default_of(const struct ch_table *table, const char *name)
 {
-    const char *rule = rule_of(column);
-    const char *list = table->structure ? table->structure : table->column_list;
+    const char *rule = structure_column(table->structure, name).rule;
+    const char *list = table->outbox_list ? table->outbox_list : table->column_list;
     char *found = mem_strndup(rule, before_ttl(rule, rule + strlen(rule)));
     if (list == NULL || !table_file_is_needed(found))
         return found;
@@ -209,26 +193,22 @@ static char *default_of(const struct ch_table *table, const char *name, const js
 static void put_columns(const struct ch_table *table, const struct inbox_columns *listed,
                         struct buf *sql)
 {
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    json_t *all = json_object_get(schema, "columns"), *other;
     struct inbox_columns needed;
-    const char *name;
     inbox_columns_copy(listed, &needed);
     for (size_t i = 0; i < needed.n; i++) {
-        const json_t *column = json_object_get(all, needed.names[i]);
-        char *rule = default_of(table, needed.names[i], column);
+        const char *type = structure_column(table->structure, needed.names[i]).type;
+        char *rule = default_of(table, needed.names[i]);
         const char *expression = rule + strcspn(rule, " ");
         bool must_store = i < listed->n && chxa_has_prefix(rule, EPHEMERAL);
-        sql_put(sql, "%s%i %s %s%s", i ? ", " : "", needed.names[i], type_of(column),
+        sql_put(sql, "%s%i %s %s%s", i ? ", " : "", needed.names[i], type,
                 must_store ? "DEFAULT" : "", must_store ? expression : rule);
-        json_object_foreach (all, name, other)
-            if (*expression && !inbox_columns_have(&needed, name) &&
-                names_column(expression, strlen(expression), name))
-                columns_add(&needed, name);
+        structure_foreach (table->structure, other)
+            if (*expression && !inbox_columns_have(&needed, other->name) &&
+                names_column(expression, strlen(expression), other->name))
+                columns_add(&needed, other->name);
         free(rule);
     }
     inbox_columns_clear(&needed);
-    json_decref(schema);
 }
 
 void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
@@ -270,15 +250,12 @@ bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
 const char *inbox_format(const struct ch_table *table, const struct ch_caps *caps,
                          const struct inbox_columns *listed)
 {
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    const json_t *all = json_object_get(schema, "columns");
     bool has_states = false;
     for (size_t i = 0; i < listed->n; i++) {
-        const char *type = type_of(json_object_get(all, listed->names[i]));
+        const char *type = structure_column(table->structure, listed->names[i]).type;
         for (const char *at = type; (at = strstr(at, "AggregateFunction(")) != NULL; at++)
             has_states = has_states || at == type || at[-1] != 'e'; /* no SimpleAggregateFunction */
     }
-    json_decref(schema);
     return has_states && caps->converts_native ? "RowBinary" : "Native";
 }
 

@@ -407,7 +407,7 @@ static void add_sharding_view(struct making *making, size_t i)
                               .name = mem_printf("_chxa_null_%zu", i)};
     struct buf sql = {0};
     sql_put(&sql, "CREATE TABLE %t (%s) ENGINE = Null", nowhere.database, nowhere.name,
-            table->structure);
+            table->outbox_list);
     add_statement(making, &sql, view);
     add_view(making, view, &nowhere);
     sql_put(&sql, "CREATE MATERIALIZED VIEW %i.%s_view TO %t AS SELECT *, ", nowhere.database,

@@ -9,7 +9,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "proto/member.h"
+#include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/view_text.h"
@@ -32,7 +32,7 @@ bool outbox_in(const struct view_graph *graph)
 bool outbox_has_all_partitions(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
-        if (!graph->tables[i].route && !strstr(graph->tables[i].schema, "\"partition_key\":\"\""))
+        if (!graph->tables[i].route && *graph->tables[i].structure->partition_key)
             return false;
     return outbox_in(graph);
 }
@@ -114,7 +114,7 @@ void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
 {
     bool splits = table->route->key_bits > 0;
     sql_put(sql, "CREATE TABLE %t (", outbox->database, outbox->name);
-    outbox_put_structure(table->structure, caps, sql);
+    outbox_put_structure(table->outbox_list, caps, sql);
     if (splits) {
         buf_puts(sql, ", " OUTBOX_SHARD_COLUMN " UInt32 MATERIALIZED ");
         put_shard(table, sql);
@@ -137,12 +137,6 @@ const struct cluster_shard *outbox_shard(const struct ch_table *table, const cha
         if (route->shards[i].number == number)
             return &route->shards[i];
     return NULL;
-}
-
-/* Returns the column's type, or "". columns: as in a table's schema. */
-static const char *type_of(const json_t *columns, const char *name)
-{
-    return member_at(json_object_get(columns, name), 0);
 }
 
 /* True for a DateTime with a time zone. Over HTTP, the format Native calls it just DateTime. */
@@ -193,12 +187,10 @@ void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, bool has_settings,
                        struct buf *sql)
 {
-    /* Servers that do not convert are also too old for the check of the key. */
-    json_t *schema = caps->converts_native ? json_loads(table->schema, 0, NULL) : NULL;
-    json_t *columns = json_object_get(schema, "columns");
     for (size_t i = 0; i < table->n_columns; i++) {
         const char *name = table->columns[i];
-        const char *type = type_of(columns, name);
+        const char *type =
+            caps->converts_native ? structure_column(table->structure, name).type : "";
         buf_puts(sql, i ? ", " : "SELECT ");
         if (loses_version(type))
             sql_put(sql, "CAST(%i AS Dynamic) AS ", name);
@@ -207,11 +199,11 @@ void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
         sql_identifier(sql, name);
     }
     sql_put(sql, " FROM %t WHERE _part = %q", outbox->database, outbox->name, part);
-    if (has_settings && columns && table->route->n_shards > 1 &&
+    /* Servers that do not convert are also too old for the check of the key. */
+    if (has_settings && caps->converts_native && table->route->n_shards > 1 &&
         key_can_be_checked(table->route->key))
         put_key_check(table, sql);
     buf_puts(sql, " SETTINGS max_threads = 1 FORMAT Native");
-    json_decref(schema);
 }
 
 void outbox_put_insert(const struct ch_table *table, struct buf *sql)
@@ -239,16 +231,14 @@ static uint64_t first_bits(struct hash *hash, unsigned bits)
 /* Returns a fingerprint of these columns' types, or 0 if the table lacks one of the columns. */
 static uint64_t fingerprint(const struct ch_table *table, char *const *columns, size_t n)
 {
-    json_t *schema = json_loads(table->schema, 0, NULL);
     struct hash *all = hash_new(), *times = hash_new();
     bool whole = true;
     for (size_t i = 0; i < n; i++) {
-        const char *type = type_of(json_object_get(schema, "columns"), columns[i]);
+        const char *type = structure_column(table->structure, columns[i]).type;
         whole = whole && *type;
         hash_text(all, type);
         hash_text(times, strstr(type, "Date") ? type : "-");
     }
-    json_decref(schema);
     uint64_t bits = (1 + first_bits(all, 32)) << TIMES_BITS | first_bits(times, TIMES_BITS);
     return whole ? bits : 0;
 }
@@ -301,9 +291,10 @@ int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps,
 int outbox_check_columns(const struct ch_table *table, const struct ch_caps *caps,
                          struct error *error)
 {
-    /* In a schema, a column's rule follows its type and a flag. */
-    if (table->route == NULL || !caps->views_fire_by_name ||
-        strstr(table->schema, ",true,\"MATERIALIZED ") == NULL)
+    bool computes = false;
+    structure_foreach (table->structure, column)
+        computes = computes || chxa_has_prefix(column->rule, "MATERIALIZED ");
+    if (table->route == NULL || !caps->views_fire_by_name || !computes)
         return 0;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                      "rows for the Distributed table %s.%s cannot be staged, because it has "

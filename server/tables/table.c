@@ -134,11 +134,11 @@ void ch_table_clear(struct ch_table *table)
     free(table->disks);
     mem_free_texts(table->columns, table->n_columns);
     cluster_route_free(table->route);
-    free(table->structure);
+    free(table->outbox_list);
     free(table->definition);
     free(table->moved_to);
     json_decref(table->views);
-    json_decref(table->types);
+    table_structure_release(table->structure);
     *table = (struct ch_table){0};
 }
 
@@ -160,11 +160,11 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.schema = mem_strdup(from->schema);
     copy.shape = mem_strdup(from->shape);
     copy.route = cluster_route_copy(from->route);
-    copy.structure = mem_strdup(from->structure);
+    copy.outbox_list = mem_strdup(from->outbox_list);
     copy.definition = mem_strdup(from->definition);
     copy.moved_to = mem_strdup(from->moved_to);
     json_incref(copy.views);
-    json_incref(copy.types);
+    table_structure_hold(copy.structure);
     copy.disks = mem_array(from->n_disks, sizeof *copy.disks);
     for (size_t i = 0; i < from->n_disks; i++)
         copy.disks[i] =
@@ -181,9 +181,10 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
 
 const char *ch_table_type(const struct ch_table *table, const char *column, size_t *ret_len)
 {
-    const json_t *type = json_object_get(table->types, column);
-    *ret_len = json_string_length(type);
-    return json_string_value(type);
+    const struct table_column *found = structure_find(table->structure, column);
+    bool is_plain = found && !strpbrk(found->name, "\"\\") && !strpbrk(found->type, "\"\\");
+    *ret_len = is_plain ? strlen(found->type) : 0;
+    return is_plain ? found->type : nullptr;
 }
 
 void ch_table_set_views(struct ch_table *table, const json_t *names)
@@ -545,11 +546,11 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
         schema.alters[schema.n_alters++] = member_at(cells, 0);
     loading->table.schema = table_schema_encode(&schema);
     assert(loading->table.schema); /* read_engine has parsed the same text */
-    loading->table.types = table_schema_types(&schema);
+    loading->table.structure = table_schema_parse(loading->table.schema);
     loading->table.chains_defaults = table_schema_chains_defaults(&schema);
     loading->table.has_time_of_day = table_schema_has_time_of_day(&schema);
     if (is_distributed(&loading->table))
-        loading->table.structure = table_schema_structure(&schema);
+        loading->table.outbox_list = table_schema_outbox_list(&schema);
     free(schema.columns);
     free(schema.alters);
     free(plain);
@@ -698,10 +699,10 @@ static int read_secrets(struct loading *loading)
         table->engine_full =
             table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);
     }
-    if (table->column_list && table->structure)
-        mem_replace(&table->structure, table->column_list);
+    if (table->column_list && table->outbox_list)
+        mem_replace(&table->outbox_list, table->column_list);
     bool is_missing =
-        plain == NULL && (table->structure || table_file_is_needed(table->engine_full));
+        plain == NULL && (table->outbox_list || table_file_is_needed(table->engine_full));
     free(file);
     free(engine);
     free(plain);
@@ -883,10 +884,7 @@ static struct known *find_same(const struct loading *loading)
     if (known == NULL || loading->definition == NULL || !known->sure ||
         !table_stamp_equal(&loading->before, &known->table.stamp) || has_expired(known))
         return NULL;
-    char *uuid = table_schema_uuid(known->table.schema);
-    bool same = strcmp(loading->staged_uuid, uuid) == 0;
-    free(uuid);
-    return same ? known : NULL;
+    return strcmp(loading->staged_uuid, known->table.structure->uuid) == 0 ? known : NULL;
 }
 
 static void take_known(struct loading *loading, const struct known *known)

@@ -10,6 +10,7 @@
 #define CHXA_CH_TABLE_H
 
 #include "ch/ch_http.h"
+#include "sql/table_structure.h"
 #include "tables/cluster.h"
 #include "tables/table_stamp.h"
 
@@ -148,7 +149,8 @@ struct ch_table {
      * table or server has none. TABLE_VERSION_UNREAD: the table is read-only, and ClickHouse may
      * not have read its state from ZooKeeper since it started. */
     int64_t metadata_version;
-    char *schema; /* the structure as canonical JSON, for table_schema_compatible */
+    char *schema; /* the structure as canonical JSON, for records and table_schema_compatible */
+    const struct table_structure *structure; /* the same, parsed; copies share it */
     /* SHA-256 of the whole definition, including defaults, codecs, indexes, TTL, settings and
      * disks. It changes whenever a different scratch table is needed. */
     char *shape;
@@ -162,14 +164,13 @@ struct ch_table {
     char *server_path; /* ClickHouse's own folder; NULL: unknown */
     char **columns;    /* the default column list of an INSERT, in order */
     size_t n_columns;
-    json_t *types;               /* see table_schema_types; copies share it */
     bool chains_defaults;        /* see table_schema_chains_defaults */
     bool has_time_of_day;        /* see table_schema_has_time_of_day */
     struct cluster_route *route; /* of a Distributed table; else NULL */
-    char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
-    size_t n_views;   /* materialized views that read from it; if all are hidden, just not 0 */
-    json_t *views;    /* their names without databases, as far as they are listed; or NULL */
-    bool is_recalled; /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
+    char *outbox_list; /* of a Distributed table: its columns and constraints, for a CREATE */
+    size_t n_views;    /* materialized views that read from it; if all are hidden, just not 0 */
+    json_t *views;     /* their names without databases, as far as they are listed; or NULL */
+    bool is_recalled;  /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
     struct table_freshness fresh; /* what its load has asked for */
     char *definition;             /* absolute path of ClickHouse's definition file; NULL: unknown */
     struct table_stamp stamp;     /* that file's stamp, taken after ClickHouse answered */
@@ -184,7 +185,8 @@ void ch_caps_clear(struct ch_caps *caps);
 void ch_caps_put_cheaper(const struct ch_caps *caps, struct buf *sql);
 void ch_table_clear(struct ch_table *table);
 void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
-/* Returns the column's type, and its length. NULL: table_schema_types has none. */
+/* Returns the column's type, and its length. NULL if there is no such column, or if its name or type
+ * has a double quote or a backslash. */
 const char *ch_table_type(const struct ch_table *table, const char *column, size_t *ret_len);
 /* Sets `views` and n_views from system.tables.dependencies_table. */
 void ch_table_set_views(struct ch_table *table, const json_t *names);

@@ -5,10 +5,10 @@
 #include "tables/table_order.h"
 
 #include "base/mem.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/select_text.h"
 #include "sql/view_text.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -41,11 +41,10 @@ static bool is_element(const char *key, const char *column)
 
 /* True if a Summing or Aggregating merge gives this column the same value in any order of the rows:
  * it is in a key, is summed, or has a commutative aggregate. */
-static bool is_orderless(const json_t *schema, const char *column, const char *type)
+static bool is_orderless(const struct table_structure *table, const char *column, const char *type)
 {
-    const char *sorting = member_text(schema, "sorting_key");
-    const char *partition = member_text(schema, "partition_key");
-    const char *summed = member_text(schema, "arguments");
+    const char *sorting = table->sorting_key, *partition = table->partition_key;
+    const char *summed = table->arguments;
     if (is_element(sorting, column) || is_element(partition, column))
         return true;
     if (view_text_has_name(sorting, column) || view_text_has_name(partition, column) ||
@@ -57,21 +56,24 @@ static bool is_orderless(const json_t *schema, const char *column, const char *t
         function += strspn(function, "(0123456789, "); /* a version may come first */
         return begins_with_one(function, commutative) && !strstr(function, "ArgM");
     }
-    return chxa_has_prefix(member_text(schema, "engine"), "Summing") &&
-           begins_with_one(type, numbers);
+    return chxa_has_prefix(table->engine, "Summing") && begins_with_one(type, numbers);
 }
 
-bool table_order_matters(const char *schema)
+bool table_order_matters(const struct table_structure *table)
 {
-    json_t *root = json_loads(schema, 0, NULL);
-    const char *engine = member_text(root, "engine");
-    bool adds = chxa_has_prefix(engine, "Summing") || chxa_has_prefix(engine, "Aggregating");
-    bool matters = !adds && strcmp(engine, "MergeTree") != 0;
-    const char *name = NULL;
-    const json_t *column = NULL; /* type, stored, rule */
-    json_object_foreach (json_object_get(root, "columns"), name, column)
-        if (adds && json_is_true(json_array_get(column, 1)))
-            matters = matters || !is_orderless(root, name, member_at(column, 0));
-    json_decref(root);
+    if (!chxa_has_prefix(table->engine, "Summing") &&
+        !chxa_has_prefix(table->engine, "Aggregating"))
+        return strcmp(table->engine, "MergeTree") != 0;
+    structure_foreach (table, column)
+        if (column->is_stored && !is_orderless(table, column->name, column->type))
+            return true;
+    return false;
+}
+
+bool table_order_matters_staged(const char *schema)
+{
+    const struct table_structure *table = table_schema_parse(schema);
+    bool matters = table_order_matters(table);
+    table_structure_release(table);
     return matters;
 }

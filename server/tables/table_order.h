@@ -5,11 +5,13 @@
 #ifndef CHXA_TABLES_TABLE_ORDER_H
 #define CHXA_TABLES_TABLE_ORDER_H
 
-#include <stdbool.h>
+#include "sql/table_structure.h"
 
 /* True if merging the same parts in another order may give other rows, or if we cannot tell. The
- * schema is that of a table in the MergeTree family. Rounding does not count, because it depends on
+ * table is in the MergeTree family. Rounding does not count, because it depends on
  * the merges anyway. */
-bool table_order_matters(const char *schema);
+bool table_order_matters(const struct table_structure *table);
+/* The same for the schema that rows were staged with. */
+bool table_order_matters_staged(const char *schema);
 
 #endif

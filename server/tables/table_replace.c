@@ -9,7 +9,7 @@
 #include "ch/ch_version.h"
 #include "proto/member.h"
 #include "sql/sql.h"
-#include "tables/schema/table_schema_private.h"
+#include "tables/schema/table_schema.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -89,8 +89,6 @@ void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
 
 /* ---- the caller's limit ---- */
 
-#define LIMIT_KEY "drop_limit"
-
 bool table_drop_limit_parse(const char *value, uint64_t *ret_bytes)
 {
     static const char units[] = "KMGT";
@@ -107,18 +105,6 @@ bool table_drop_limit_parse(const char *value, uint64_t *ret_bytes)
     return true;
 }
 
-void table_drop_limit_add(char **schema, uint64_t bytes)
-{
-    if (bytes == 0)
-        return;
-    json_t *root = mem_made(json_loads(*schema, 0, NULL));
-    json_object_set_new(root, "format", json_integer(SCHEMA_FORMAT_WITH_LIMIT));
-    json_object_set_new(root, LIMIT_KEY, json_integer((json_int_t)bytes));
-    free(*schema);
-    *schema = mem_made(json_dumps(root, JSON_COMPACT));
-    json_decref(root);
-}
-
 uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa_target *table)
 {
     uint64_t least = 0;
@@ -127,10 +113,8 @@ uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa
         if (target->schema == NULL || strcmp(target->database, table->database) != 0 ||
             strcmp(target->table, table->table) != 0)
             continue;
-        json_t *schema = json_loads(target->schema, 0, NULL);
-        uint64_t bytes = (uint64_t)member_number(schema, LIMIT_KEY);
+        uint64_t bytes = table_schema_drop_limit(target->schema);
         least = bytes && (least == 0 || bytes < least) ? bytes : least;
-        json_decref(schema);
     }
     return least;
 }

@@ -31,9 +31,6 @@ void table_replace_put_why(const struct ch_caps *caps, const struct ch_table *ta
 
 /* Reads a value of these settings, such as 1000, 1e9 or 10Gi. False if it is none. */
 bool table_drop_limit_parse(const char *value, uint64_t *ret_bytes);
-/* Replaces *schema with one that has the limit, because a write keeps it there. Does nothing for
- * 0. */
-void table_drop_limit_add(char **schema, uint64_t bytes);
 /* Returns the smallest limit that the record's writes have for the table; 0: none. */
 uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa_target *table);
 

@@ -6,9 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "proto/member.h"
 #include "sql/sql.h"
-#include "tables/schema/table_schema_private.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -48,18 +46,11 @@ static void answered(void *arg, const struct ch_answer *answer)
 /* Returns the table's types that need a check, as the keys of an object. */
 static json_t *new_types(const json_t *accepted, const struct ch_table *table)
 {
-    json_t *types = mem_made(json_object()), *column;
-    json_t *schema =
-        strstr(table->schema, NAMES_FUNCTION) ? json_loads(table->schema, 0, NULL) : NULL;
-    json_t *columns = json_object_get(schema, "columns");
-    const char *name;
-    json_object_foreach (columns, name, column) {
-        const char *type = member_at(column, COLUMN_TYPE);
-        if (find_column(columns, name) && strstr(type, NAMES_FUNCTION) &&
-            json_object_get(accepted, type) == NULL)
-            json_object_set_new(types, type, json_true());
-    }
-    json_decref(schema);
+    json_t *types = mem_made(json_object());
+    structure_foreach (table->structure, column)
+        if (column->is_stored && strstr(column->type, NAMES_FUNCTION) &&
+            json_object_get(accepted, column->type) == NULL)
+            json_object_set_new(types, column->type, json_true());
     return types;
 }
 

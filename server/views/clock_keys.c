@@ -100,19 +100,17 @@ static bool calls_clock(const char *rule)
 }
 
 /* Adds the names of the columns and functions that the table's merges compare. */
-static void add_keys(json_t *names, const struct ch_table *table, const json_t *schema)
+static void add_keys(json_t *names, const struct ch_table *table)
 {
-    const char *key = member_text(schema, "sorting_key"), *name;
-    const char *arguments = member_text(schema, "arguments");
-    json_t *columns = json_object_get(schema, "columns"), *column;
-    if (combines_rows(table) && table_order_matters(table->schema)) {
+    const char *key = table->structure->sorting_key, *arguments = table->structure->arguments;
+    if (combines_rows(table) && table_order_matters(table->structure)) {
         add_names(names, key, strlen(key));
         add_names(names, arguments, strlen(arguments));
     }
     bool has_any_version = strstr(table->engine, "Graphite"); /* the server's config names it */
-    json_object_foreach (columns, name, column)
-        if (has_any_version || computes_with_time(member_at(column, 0)))
-            json_object_set_new(names, name, json_true());
+    structure_foreach (table->structure, column)
+        if (has_any_version || computes_with_time(column->type))
+            json_object_set_new(names, column->name, json_true());
 }
 
 /* True if each view that fills the table is known to select the column, with a type that has no NULL. */
@@ -130,12 +128,10 @@ static bool views_fill(const struct view_graph *graph, size_t table, const char 
  * default of the first table calls a clock, its column is added to `sent` instead: the write must
  * send it. */
 static void follow_defaults(json_t *names, const struct view_graph *graph, size_t table,
-                            const json_t *schema, json_t *sent)
+                            json_t *sent)
 {
-    json_t *columns = json_object_get(schema, "columns"), *column;
-    const char *name;
-    json_object_foreach (columns, name, column) {
-        const char *rule = member_at(column, 2); /* after its type, and whether it is stored */
+    structure_foreach (graph->tables[table].structure, column) {
+        const char *name = column->name, *rule = column->rule;
         if (json_object_get(names, name) == NULL)
             continue;
         if (table == 0 && calls_clock(rule))
@@ -193,23 +189,18 @@ static json_t *find_sources(const struct view_graph *graph, json_t *behind, json
     json_t *names = mem_made(json_object());
     if (!may_have_key(graph, behind))
         return names;
-    json_t *schemas = mem_made(json_array());
     json_object_update(names, behind);
-    for (size_t i = 0; i < graph->n_tables; i++) {
-        json_t *schema = json_loads(graph->tables[i].schema, 0, NULL);
-        add_keys(names, &graph->tables[i], schema);
-        json_array_append_new(schemas, schema);
-    }
+    for (size_t i = 0; i < graph->n_tables; i++)
+        add_keys(names, &graph->tables[i]);
     for (size_t known = 0; known < json_object_size(names);) {
         known = json_object_size(names);
-        for (size_t i = 0; i < json_array_size(schemas); i++)
-            follow_defaults(names, graph, i, json_array_get(schemas, i), sent);
+        for (size_t i = 0; i < graph->n_tables; i++)
+            follow_defaults(names, graph, i, sent);
         for (size_t i = 0; i < graph->n_views; i++) {
             follow_aliases(names, graph->views[i].definition + graph->views[i].select);
             follow_aliases(names, graph->views[i].reached);
         }
     }
-    json_decref(schemas);
     return names;
 }
 

@@ -368,15 +368,13 @@ static bool looks_up(const char *text)
 /* True if a rule or a constraint of the table reads something. */
 static bool has_lookups(const struct ch_table *table)
 {
-    const char *list = table->structure ? table->structure : table->column_list, *name;
+    const char *list = table->outbox_list ? table->outbox_list : table->column_list;
     if (list)
         return looks_up(list);
-    json_t *schema = json_loads(table->schema, 0, NULL), *column;
-    bool has = false;
-    json_object_foreach (json_object_get(schema, "columns"), name, column)
-        has = has || looks_up(member_at(column, 2)); /* of [type, stored, rule] */
-    json_decref(schema);
-    return has;
+    structure_foreach (table->structure, column)
+        if (looks_up(column->rule))
+            return true;
+    return false;
 }
 
 /* True if the column's rule is of this kind. The same word in its expression is a name. */

@@ -9,6 +9,7 @@
 #include "sql/batch/view_groups.h"
 #include "sql/batch/view_rows.h"
 #include "sql/insert_head.h"
+#include "tables/schema/table_schema.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -25,8 +26,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(!view_rows_sees_block(buf_str(&caller)) ||
            view_rows_of(buf_str(&caller)) == VIEW_ROWS_DEPENDS);
     json_t *types = json_pack("{s:s, s:s}", "k", "UInt64", "v", "UInt64");
-    view_groups_merge(buf_str(&caller), types,
-                      "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");
+    const struct table_structure *table =
+        table_schema_parse("{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");
+    view_groups_merge(buf_str(&caller), types, table);
+    table_structure_release(table);
     json_decref(types);
     profile_clear(&profile);
     error_clear(&error);

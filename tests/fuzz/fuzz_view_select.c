@@ -11,6 +11,7 @@
 #include "sql/grants/view_columns.h"
 #include "sql/user_functions.h"
 #include "sql/walk.h"
+#include "tables/schema/table_schema.h"
 
 #define SCHEMA                                                                                     \
     "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\","                                      \
@@ -69,8 +70,10 @@ static void check_rows(const char *select)
     enum view_rows rows = view_rows_of(select);
     assert(is_read || rows == VIEW_ROWS_DEPENDS);
     assert(n_reads == 0 || view_text_has_name(select, "t"));
+    const struct table_structure *table = table_schema_parse(SCHEMA);
     if (rows == VIEW_ROWS_GROUPS)
-        view_groups_merge(select, types, SCHEMA);
+        view_groups_merge(select, types, table);
+    table_structure_release(table);
     view_text_joins(select);
     view_text_repeats_query(select);
     buf_clear(&moved);

@@ -13,6 +13,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -38,9 +39,9 @@ json_int_t commit_note_content(const struct chxa_record *record, const struct ch
     return (json_int_t)(sum >> 1U);
 }
 
-json_int_t commit_note_columns(const json_t *schema)
+json_int_t commit_note_columns(const struct table_structure *structure)
 {
-    char *text = json_dumps(json_object_get(schema, "columns"), JSON_COMPACT | JSON_SORT_KEYS);
+    char *text = table_structure_columns_text(structure);
     char digest[HASH_HEX_BYTES + 1];
     struct hash *hash = hash_new();
     hash_text(hash, text ? text : "");
@@ -84,7 +85,7 @@ static void note_ttl(const struct commit_table *table, const char *ttl, json_t *
 static json_t *note_table(const struct commit *commit, const struct commit_table *table,
                           bool with_parts)
 {
-    json_t *schema = json_loads(table->now.schema ? table->now.schema : "{}", 0, NULL);
+    const struct table_structure *now = table->now.structure;
     json_t *parts = with_parts ? json_array() : NULL;
     struct buf path = {0};
     for (const char *at = table->replica ? table->replica->path : ""; *at; at++)
@@ -92,13 +93,12 @@ static json_t *note_table(const struct commit *commit, const struct commit_table
     for (size_t i = 0; parts && i < table->n_parts; i++)
         json_array_append_new(parts, note_part(table, &table->parts[i]));
     json_t *noted = json_pack(
-        "{s:s, s:s, s:I, s:o*}", "identity", member_text(schema, "uuid"), "path", buf_str(&path),
+        "{s:s, s:s, s:I, s:o*}", "identity", now ? now->uuid : "", "path", buf_str(&path),
         "content", commit_note_content(&commit->op.txn->record, table->target), "parts", parts);
-    json_object_set_new(noted, "columns", json_integer(commit_note_columns(schema)));
-    if (*member_text(schema, "ttl"))
-        note_ttl(table, member_text(schema, "ttl"), noted);
+    json_object_set_new(noted, "columns", json_integer(commit_note_columns(now)));
+    if (now && *now->ttl)
+        note_ttl(table, now->ttl, noted);
     buf_clear(&path);
-    json_decref(schema);
     return noted;
 }
 

@@ -18,6 +18,7 @@
 #define CHXA_OP_COMMIT_NOTE_H
 
 #include "record/record.h"
+#include "sql/table_structure.h"
 
 #define COMMIT_NOTE_KEY    "attached"
 #define COMMIT_NOTE_WANTED "{\"" COMMIT_NOTE_KEY "\":null}"
@@ -26,8 +27,8 @@
  * compared. It has 63 bits, to fit a JSON integer. Returns 0 for rows from before a restart, because
  * the parts' hashes are only kept in memory. */
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target);
-/* Returns a hash of the columns' names, types and defaults. schema: a parsed ch_table.schema. */
-json_int_t commit_note_columns(const json_t *schema);
+/* Returns a hash of the columns' names, types and defaults. NULL is fine. */
+json_int_t commit_note_columns(const struct table_structure *structure);
 
 /* Returns the tables of a record's note (a new reference), or NULL if it has none that we can read. */
 json_t *commit_note_read(const struct chxa_record *record);

@@ -97,7 +97,7 @@ static void take_table(struct cover_table *table, const struct chxa_record *reco
                                          .n_roots = target->n_roots};
     for (size_t i = 0; i < target->n_roots; i++)
         table->target.roots[i] = mem_strdup(target->roots[i]);
-    table->is_ordered = table->n_parts && table_order_matters(target->schema);
+    table->is_ordered = table->n_parts && table_order_matters_staged(target->schema);
     table->parts = mem_array(table->n_parts, sizeof *table->parts);
     for (size_t i = 0; i < table->n_parts; i++) {
         table->parts[i].part = parts[i];

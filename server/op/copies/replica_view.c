@@ -8,6 +8,7 @@
 #include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "sql/sql.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -203,7 +204,7 @@ static void names_known(void *arg, const struct ch_answer *answer)
 void replica_names_load(const struct coord *coord, const struct chxa_target *target,
                         replica_names_cb *done, void *arg)
 {
-    json_t *schema = json_loads(target->schema, 0, NULL);
+    const struct table_structure *staged = table_schema_parse(target->schema);
     ch_select(coord->client, CH_JSON_ROWS("tt"), names_known,
               question_new((void (*)(void))done, arg),
               "WITH toString(uuid) = %q AND notEmpty(uuid) AS is_same"
@@ -211,6 +212,6 @@ void replica_names_load(const struct coord *coord, const struct chxa_target *tar
               " WHERE database IN (SELECT database FROM system.replicas)"
               " AND startsWith(engine, 'Replicated') AND (is_same OR (database = %q AND name = %q))"
               " ORDER BY is_same DESC",
-              member_text(schema, "uuid"), target->database, target->table);
-    json_decref(schema);
+              staged->uuid, target->database, target->table);
+    table_structure_release(staged);
 }

@@ -276,9 +276,8 @@ static void next_table(struct op *op)
 
 /* True if a TTL may have removed some of the rows. The note says when they expire, but that holds
  * only while the table has the same TTL. */
-static bool may_have_expired(const json_t *noted, const json_t *schema)
+static bool may_have_expired(const json_t *noted, const char *ttl)
 {
-    const char *ttl = member_text(schema, "ttl");
     return strcmp(ttl, member_text(noted, "ttl")) != 0 ||
            (*ttl && member_number(noted, "expires_s") <= clock_wall_ms() / 1000);
 }
@@ -287,15 +286,14 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 {
     struct kept_rows_check *check = arg;
     const json_t *noted = noted_of(check);
-    json_t *schema = code ? NULL : json_loads(table->schema, 0, NULL);
-    check->is_altered = member_number(noted, "columns") != commit_note_columns(schema);
+    check->is_altered =
+        member_number(noted, "columns") != commit_note_columns(code ? nullptr : table->structure);
     if (code && chxa_error_retryable(code))
         end_busy(check, error_message(error));
-    else if (code == 0 && may_have_expired(noted, schema))
+    else if (code == 0 && may_have_expired(noted, table->structure->ttl))
         table_judged(check, KEPT_ALL);
     else
         op_next(&check->op);
-    json_decref(schema);
 }
 
 static void check_ttl(struct op *op)

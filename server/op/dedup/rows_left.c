@@ -10,7 +10,6 @@
 #include "op/dedup/dedup_step.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/preview/carrier.h"
-#include "proto/member.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
 
@@ -63,17 +62,12 @@ void rows_left_find_like(struct coord *coord, const char *xid, const char *datab
 
 /* ---- the query ---- */
 
-static bool has_default(const json_t *column)
-{
-    return *member_at(column, 2) != '\0';
-}
-
 /* True if this key of the table has the same value in the batch and in the earlier rows: it uses no
  * column whose default may differ. */
-static bool is_steady(const struct search *search, const json_t *schema, const char *key)
+static bool is_steady(const struct search *search, const struct table_structure *structure,
+                      const char *key)
 {
-    const json_t *columns = json_object_get(schema, "columns");
-    struct insert_lexer lexer = select_lexer(member_text(schema, key));
+    struct insert_lexer lexer = select_lexer(key);
     bool is = true;
     while (is && search->leeway.has_defaults) {
         struct token token = insert_lexer_next(&lexer);
@@ -82,7 +76,7 @@ static bool is_steady(const struct search *search, const json_t *schema, const c
         if (token.kind != TOKEN_WORD && token.kind != TOKEN_QUOTED)
             continue;
         char *name = token_name(&lexer, &token);
-        is = name && !has_default(json_object_get(columns, name));
+        is = name && *structure_column(structure, name).rule == '\0';
         free(name);
     }
     return is;
@@ -90,27 +84,27 @@ static bool is_steady(const struct search *search, const json_t *schema, const c
 
 /* Returns an expression for the keys of a row, which no UPDATE or merge changes. It leaves out a
  * Graphite table's sorting key, because merges round the times in it. */
-static char *key_of(const struct search *search, const struct ch_table *table, const json_t *schema)
+static char *key_of(const struct search *search, const struct ch_table *table)
 {
-    bool has_key = !strstr(table->engine, "Graphite") && is_steady(search, schema, "sorting_key");
-    const char *key = has_key ? member_text(schema, "sorting_key") : "";
-    return mem_printf("toString(tuple(%s%s%s))",
-                      is_steady(search, schema, "partition_key") ? "_partition_id" : "0",
+    const struct table_structure *structure = table->structure;
+    bool has_key =
+        !strstr(table->engine, "Graphite") && is_steady(search, structure, structure->sorting_key);
+    const char *key = has_key ? structure->sorting_key : "";
+    bool has_partition = is_steady(search, structure, structure->partition_key);
+    return mem_printf("toString(tuple(%s%s%s))", has_partition ? "_partition_id" : "0",
                       *key ? ", " : "", key);
 }
 
 /* Returns an expression for a hash of the values that are compared. */
-static char *row_of(const struct search *search, const json_t *schema)
+static char *row_of(const struct search *search, const struct table_structure *structure)
 {
-    json_t *columns = json_object_get(schema, "columns"), *column;
-    const char *name;
     struct buf sql = {0};
     if (!search->leeway.has_defaults)
         return mem_strdup("sipHash128(toString(tuple(*)))");
     buf_puts(&sql, "sipHash128(toString(tuple(0");
-    json_object_foreach (columns, name, column)
-        if (!has_default(column))
-            sql_put(&sql, ", %i", name);
+    structure_foreach (structure, column)
+        if (*column->rule == '\0')
+            sql_put(&sql, ", %i", column->name);
     buf_puts(&sql, ")))");
     return buf_take(&sql);
 }
@@ -143,10 +137,11 @@ static void put_doubts(struct buf *sql, const struct ch_table *table, bool is_re
 
 /* Appends the condition for the partitions to scan. A default may have sent the earlier rows to
  * other partitions than the batch's. If the table was also created again, they may be in any. */
-static void put_partitions(struct search *search, const json_t *schema, const char *batch)
+static void put_partitions(struct search *search, const struct table_structure *structure,
+                           const char *batch)
 {
     const struct rows_leeway *leeway = &search->leeway;
-    if (is_steady(search, schema, "partition_key")) {
+    if (is_steady(search, structure, structure->partition_key)) {
         buf_printf(&search->sql, "_partition_id IN (SELECT _partition_id FROM %s)", batch);
     } else if (leeway->is_remade) {
         buf_puts(&search->sql, "1");
@@ -163,15 +158,15 @@ static void put_partitions(struct search *search, const json_t *schema, const ch
 static void make_query(struct search *search, const struct ch_table *table)
 {
     struct buf *sql = &search->sql, name = {0};
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    bool has_keys =
-        is_steady(search, schema, "partition_key") && is_steady(search, schema, "sorting_key");
+    const struct table_structure *structure = table->structure;
+    bool has_keys = is_steady(search, structure, structure->partition_key) &&
+                    is_steady(search, structure, structure->sorting_key);
     unsigned long long rows = 0;
     for (size_t i = 0; i < search->n_parts; i++)
         rows += search->parts[i].rows;
     sql_table(&name, search->op.coord->config->database, search->carrier);
-    char *batch = buf_take(&name), *key = key_of(search, table, schema);
-    char *row = row_of(search, schema);
+    char *batch = buf_take(&name), *key = key_of(search, table);
+    char *row = row_of(search, structure);
     put_doubts(sql, table, search->leeway.is_remade);
     buf_printf(
         sql,
@@ -184,11 +179,10 @@ static void make_query(struct search *search, const struct ch_table *table)
             " FROM (SELECT %s AS _chxa_row, _chxa_row IN (SELECT %s FROM %s) AS _chxa_equal"
             " FROM %t WHERE ",
             row, row, batch, table->database, table->table);
-    put_partitions(search, schema, batch);
+    put_partitions(search, structure, batch);
     buf_printf(sql, " AND %s IN (SELECT %s FROM %s))", key, key, batch);
     if (search->leeway.looks_ahead)
         buf_puts(sql, ROWS_AHEAD);
-    json_decref(schema);
     free(row);
     free(key);
     free(batch);

@@ -101,7 +101,7 @@ static json_t *combining_of(const struct view_graph *graph)
     json_t *names = mem_made(json_array());
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        if (table->n_disks && table_order_matters(table->schema))
+        if (table->n_disks && table_order_matters(table->structure))
             json_array_append_new(names, json_sprintf("%s.%s", table->database, table->table));
     }
     return names;

@@ -150,9 +150,9 @@ void forward_only_remove(struct forward *forward)
     forward->origin.only_removes = true;
 }
 
-void forward_expect_key(struct forward *forward, const char *schema)
+void forward_expect_key(struct forward *forward, const struct table_structure *structure)
 {
-    forward->own_key = partition_key_describe(schema);
+    forward->own_key = partition_key_describe(structure);
 }
 
 int forward_check(const struct forward *forward, struct error *error)

@@ -30,8 +30,8 @@ void forward_free(struct forward *forward);
 void forward_add_delete(struct forward *forward, const struct share_delete *deletion);
 /* Tells the members that the write has turned out to be no INSERT. */
 void forward_only_remove(struct forward *forward);
-/* Refuses a member whose partition key is not that of this schema, for which ids were worked out. */
-void forward_expect_key(struct forward *forward, const char *schema);
+/* Refuses a member whose partition key is not that of this table, for which ids were worked out. */
+void forward_expect_key(struct forward *forward, const struct table_structure *structure);
 
 /* Checks the INSERT's settings: see outbox_check_setting. */
 int forward_check(const struct forward *forward, struct error *error);

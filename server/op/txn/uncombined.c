@@ -9,6 +9,7 @@
 #include "proto/member.h"
 #include "record/record_overwrite.h"
 #include "sql/table_engine.h"
+#include "tables/schema/table_schema.h"
 
 #include <string.h>
 
@@ -21,12 +22,13 @@ static bool engine_combines(const char *engine)
 static bool has_engine(const struct chxa_record *record, const struct chxa_target *table,
                        bool (*test)(const char *engine))
 {
-    json_t *schema = NULL;
-    for (size_t i = 0; schema == NULL && i < record->n_writes; i++)
-        if (record->writes[i].target.schema && target_equal(&record->writes[i].target, table))
-            schema = json_loads(record->writes[i].target.schema, 0, NULL);
-    bool has = test(member_text(schema, "engine"));
-    json_decref(schema);
+    const char *schema = nullptr;
+    for (size_t i = 0; schema == nullptr && i < record->n_writes; i++)
+        if (target_equal(&record->writes[i].target, table))
+            schema = record->writes[i].target.schema;
+    const struct table_structure *staged = table_schema_parse(schema);
+    bool has = test(staged->engine);
+    table_structure_release(staged);
     return has;
 }
 

@@ -91,7 +91,7 @@ static bool merges_groups(const struct view_graph *graph, const struct view *vie
     const struct ch_table *table = &graph->tables[view->target];
     return !feeds_views(graph, view) &&
            !(table->column_list && strstr(table->column_list, "CONSTRAINT ")) &&
-           view_groups_merge(view->definition + view->select, view->types, table->schema);
+           view_groups_merge(view->definition + view->select, view->types, table->structure);
 }
 
 /* True if the view keeps the order of rows, or no table behind it depends on that. A join may give
@@ -170,7 +170,7 @@ bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_def
 static bool has_partitions(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
-        if (graph->tables[i].route || !strstr(graph->tables[i].schema, "\"partition_key\":\"\""))
+        if (graph->tables[i].route || *graph->tables[i].structure->partition_key)
             return true;
     return false;
 }

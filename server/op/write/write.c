@@ -389,7 +389,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
                                   write->born);
         if (write_removes(write)) {
-            char *key = partition_key_describe(write->graph->tables[0].schema);
+            char *key = partition_key_describe(write->graph->tables[0].structure);
             json_object_set_new(reply->share, "partition_by", json_string(key));
             free(key);
         }

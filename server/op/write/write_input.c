@@ -13,7 +13,6 @@
 
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
@@ -117,24 +116,24 @@ static char *plain_columns(const struct coord_write *write)
     size_t n_named;
     if (!insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n_named))
         return NULL;
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    json_t *columns = json_object_get(schema, "columns");
+    bool *was_named = mem_array(table->structure->n_columns, sizeof *was_named);
     bool has_every_value = strcmp(write->head.format, "RowBinary") == 0;
     bool is_same = true, is_changed = false;
     struct buf list = {0};
     for (size_t i = 0; is_same && i < (named ? n_named : table->n_columns); i++) {
         const char *name = (named ? named : table->columns)[i];
-        const json_t *column = json_object_get(columns, name); /* [type, stored, rule] */
-        const char *type = member_at(column, 0), *rule = member_at(column, 2);
+        const struct table_column *column = structure_find(table->structure, name);
         sql_put(&list, "%s%i ", i ? ", " : "", name);
         /* A dot may mean Nested. A backslash may stand for bytes that are not UTF-8. */
-        is_same = column && !strchr(name, '.') && !strstr(type, "\\x") &&
-                  (defaults_to_zero(type, rule) ||
-                   (has_every_value && chxa_has_prefix(rule, "DEFAULT "))) &&
-                  put_plain_type(&list, type, &is_changed);
-        json_object_del(columns, name); /* so that a second mention fails */
+        is_same = column && !was_named[column - table->structure->columns] && !strchr(name, '.') &&
+                  !strstr(column->type, "\\x") &&
+                  (defaults_to_zero(column->type, column->rule) ||
+                   (has_every_value && chxa_has_prefix(column->rule, "DEFAULT "))) &&
+                  put_plain_type(&list, column->type, &is_changed);
+        if (is_same)
+            was_named[column - table->structure->columns] = true;
     }
-    json_decref(schema);
+    free(was_named);
     mem_free_texts(named, n_named);
     if (!is_same || !is_changed || list.len > COLUMNS_BYTES_MAX)
         buf_clear(&list);

@@ -412,7 +412,7 @@ void write_key(struct op *op)
         write->keys = mem_array(n_filled(write), sizeof *write->keys);
     const struct ch_table *table = checked_table(write);
     partition_key_begin(&write->keys[write->n_overwrites_checked], table->database, table->table,
-                        table->schema, &sql);
+                        table->structure, &sql);
     ch_select_tables(op->coord->client, CH_JSON_ROWS("tt"), key_known, op, "%b", &sql);
 }
 

@@ -783,7 +783,7 @@ void write_shards(struct op *op)
     origin.as_share.batched |= write->batches;
     write->forward = forward_new(&origin, insert_of(write).head, write->graph, write->target);
     if (write->spread.stored.table && (write->partition || write->write.drops))
-        forward_expect_key(write->forward, write->spread.stored.schema);
+        forward_expect_key(write->forward, write->spread.stored.structure);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);
     else if (!write->may_batch || forward_is_ready(write->forward, &obstacle, shards_asked, write))

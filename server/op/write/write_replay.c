@@ -11,7 +11,6 @@
 #include "scratch/outbox.h"
 #include "sql/walk.h"
 #include "tables/schema/table_convert.h"
-#include "tables/schema/table_schema.h"
 #include "views/readers/view_definer.h"
 
 #include <stdlib.h>
@@ -38,7 +37,7 @@ static void digest_text(const struct view_graph *graph, const struct view *view,
                         char ret_hex[HASH_HEX_BYTES + 1])
 {
     constexpr size_t name_tokens = 6; /* CREATE MATERIALIZED VIEW database.name */
-    char *uuid = table_schema_uuid(graph->tables[view->target].schema);
+    const char *uuid = graph->tables[view->target].structure->uuid;
     struct hash *hash = hash_new();
     struct walk walk = walk_of(view->definition);
     for (size_t i = 0; walk_next(&walk); i++)
@@ -51,7 +50,6 @@ static void digest_text(const struct view_graph *graph, const struct view *view,
     hash_text(hash, walk.token.kind == TOKEN_END ? "" : view->definition);
     hash_text(hash, *uuid ? uuid : view->identity);
     hash_final(hash, ret_hex);
-    free(uuid);
 }
 
 /* Returns the view's digest, malloc'd. Equal views are numbered, because each of them adds its rows. */

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/setting.h"
@@ -129,23 +128,28 @@ bool write_settings_sends(const struct write_insert *insert, const char *column)
     return is_sent(insert, NULL, column);
 }
 
-/* Returns the column's rule. In a table's schema, a column is [type, stored, rule]. */
-static const char *rule_of(const json_t *column)
-{
-    return member_at(column, 2);
-}
-
 /* True for an ALIAS column that no other column's rule uses. An INSERT does not compute it. */
-static bool is_idle_alias(json_t *columns, const char *name)
+static bool is_idle_alias(const struct ch_table *table, const struct table_column *column)
 {
-    const char *other;
-    json_t *column;
-    if (strncmp(rule_of(json_object_get(columns, name)), "ALIAS", strlen("ALIAS")) != 0)
+    if (!chxa_has_prefix(column->rule, "ALIAS"))
         return false;
-    json_object_foreach (columns, other, column)
-        if (strcmp(other, name) != 0 && strstr(rule_of(column), name))
+    structure_foreach (table->structure, other)
+        if (other != column && strstr(other->rule, column->name))
             return false;
     return true;
+}
+
+/* Returns the first column of the graph's table whose rule runs and `reads` something, or NULL. */
+static const struct table_column *find_column(const struct write_insert *insert,
+                                              const struct caller_profile *profile, size_t at,
+                                              bool (*reads)(const char *text))
+{
+    const struct ch_table *table = &insert->graph->tables[at];
+    structure_foreach (table->structure, column)
+        if (reads(column->rule) && !is_idle_alias(table, column) &&
+            !(at == 0 && is_sent(insert, profile, column->name)))
+            return column;
+    return nullptr;
 }
 
 static int refuse_column(const struct write_insert *insert, size_t at, const char *name,
@@ -168,18 +172,10 @@ static int refuse_column(const struct write_insert *insert, size_t at, const cha
 static int check_columns(const struct write_insert *insert, const struct caller_profile *profile,
                          size_t at, const char *user, struct error *error)
 {
-    const char *text = insert->graph->tables[at].schema, *name;
-    if (!user_functions_may_be_in(text))
+    if (!user_functions_may_be_in(insert->graph->tables[at].schema))
         return 0;
-    json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
-    json_t *column;
-    int code = 0;
-    json_object_foreach (columns, name, column)
-        if (code == 0 && user_functions_are_in(rule_of(column)) && !is_idle_alias(columns, name) &&
-            !(at == 0 && is_sent(insert, profile, name)))
-            code = refuse_column(insert, at, name, rule_of(column), user, error);
-    json_decref(schema);
-    return code;
+    const struct table_column *column = find_column(insert, profile, at, user_functions_are_in);
+    return column ? refuse_column(insert, at, column->name, column->rule, user, error) : 0;
 }
 
 /* Refuses a table with a constraint that asks who the user is. ClickHouse prints a table's
@@ -188,7 +184,7 @@ static int check_constraints(const struct write_insert *insert, size_t at, const
                              struct error *error)
 {
     const struct ch_table *table = &insert->graph->tables[at];
-    const char *list = table->structure ? table->structure : table->column_list;
+    const char *list = table->outbox_list ? table->outbox_list : table->column_list;
     if (list == NULL || !user_functions_may_be_in(list))
         return 0;
     struct insert_lexer lexer = {.text = list, .len = strlen(list)};
@@ -257,35 +253,16 @@ static bool reads_database(const char *text)
     return strstr(text, "currentDatabase(") != NULL;
 }
 
-/* Returns a column whose rule runs and `reads` something, for the caller to free; or NULL. */
-static char *find_column(const struct write_insert *insert, const struct caller_profile *profile,
-                         size_t at, bool (*reads)(const char *text))
-{
-    const char *text = insert->graph->tables[at].schema, *name;
-    if (!reads(text))
-        return NULL;
-    json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
-    json_t *column;
-    char *found = NULL;
-    json_object_foreach (columns, name, column)
-        if (!found && reads(rule_of(column)) && !is_idle_alias(columns, name) &&
-            !(at == 0 && is_sent(insert, profile, name)))
-            found = mem_strdup(name);
-    json_decref(schema);
-    return found;
-}
-
 int write_settings_check_share(const struct write_insert *insert, struct error *error)
 {
     const struct ch_table *table = &insert->graph->tables[0];
-    char *column = find_column(insert, NULL, 0, reads_database);
+    const struct table_column *column = find_column(insert, NULL, 0, reads_database);
     if (column)
         error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                   "column %s of %s.%s calls currentDatabase(), and a shard does not know the "
                   "request's database: give that column the same DEFAULT in the Distributed table, "
                   "or send its values",
-                  column, table->database, table->table);
-    free(column);
+                  column->name, table->database, table->table);
     return error->code;
 }
 
@@ -312,14 +289,13 @@ int write_settings_check_request(const struct write_insert *insert,
                              "instead, or write with views=skip",
                              graph->views[i].database, graph->views[i].name);
     for (size_t i = 0; error->code == 0 && i < graph->n_tables; i++) {
-        char *column = find_column(insert, profile, i, reads_header);
+        const struct table_column *column = find_column(insert, profile, i, reads_header);
         if (column)
             error_set(error, i ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
                       "column %s of %s.%s reads a header of the request, and would see that of "
                       "chxad's request instead of yours: send the column's values, and write with "
                       "input_format_defaults_for_omitted_fields=0",
-                      column, graph->tables[i].database, graph->tables[i].table);
-        free(column);
+                      column->name, graph->tables[i].database, graph->tables[i].table);
     }
     return error->code;
 }
@@ -332,11 +308,8 @@ bool write_settings_read_query_id(const struct write_insert *insert,
     for (size_t i = 0; !reads && i < graph->n_views; i++)
         reads = query_id_function_is_in(graph->views[i].definition) ||
                 query_id_function_is_in(graph->views[i].reached);
-    for (size_t i = 0; !reads && i < graph->n_tables; i++) {
-        char *column = find_column(insert, profile, i, query_id_function_is_in);
-        reads = column != NULL;
-        free(column);
-    }
+    for (size_t i = 0; !reads && i < graph->n_tables; i++)
+        reads = find_column(insert, profile, i, query_id_function_is_in) != nullptr;
     return reads;
 }
 
@@ -357,18 +330,13 @@ bool write_settings_computes(const struct write_insert *insert)
     const struct ch_table *table = &insert->graph->tables[0];
     bool computes =
         table->route || (table->column_list && strstr(table->column_list, "CONSTRAINT "));
-    json_t *schema = json_loads(table->schema, 0, NULL),
-           *columns = json_object_get(schema, "columns");
-    json_t *column;
-    const char *name;
-    json_object_foreach (columns, name, column) {
-        const char *rule = rule_of(column);
+    structure_foreach (table->structure, column) {
+        const char *rule = column->rule;
         if (!computes &&
             (chxa_has_prefix(rule, "DEFAULT ") || chxa_has_prefix(rule, "MATERIALIZED ")))
-            computes = !is_fixed(strchr(rule, ' ') + 1, member_at(column, 0)) &&
-                       !is_sent(insert, NULL, name);
+            computes = !is_fixed(strchr(rule, ' ') + 1, column->type) &&
+                       !is_sent(insert, NULL, column->name);
     }
-    json_decref(schema);
     return computes;
 }
 

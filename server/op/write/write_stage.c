@@ -23,6 +23,7 @@
 #include "staging/delete/staging_delete.h"
 #include "staging/delete/staging_reads.h"
 #include "tables/insert_quorum.h"
+#include "tables/schema/table_schema.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>
@@ -530,7 +531,7 @@ void write_record(struct op *op)
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;
         char *schema = table_schema_add_replicas(filled.scratch->schema, write->share.n_replicas);
-        table_drop_limit_add(&schema, entry->overwrite ? write->drop_bytes_max : 0);
+        table_schema_add_drop_limit(&schema, entry->overwrite ? write->drop_bytes_max : 0);
         table_schema_add_replica_id(&schema, i ? filled.table->replica_id : NULL);
         if (!is_described(txn, entry, false, schema))
             entry->target.schema = mem_strdup(schema);

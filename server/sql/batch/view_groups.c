@@ -196,20 +196,20 @@ static bool merges_continue(const char *function, const char *given, const char 
  * items: the view's expressions by name. keeps_order: the view gives one row for each of their
  * keys, and reads the source's rows in their order. Otherwise anyLast and its like would lose the
  * writes' order. */
-static bool columns_merge(json_t *items, const json_t *types, const json_t *table, bool has_keys,
-                          bool keeps_order)
+static bool columns_merge(json_t *items, const json_t *types, const struct table_structure *table,
+                          bool has_keys, bool keeps_order)
 {
-    const char *sorting = member_text(table, "sorting_key");
-    const char *partition = member_text(table, "partition_key"), *name;
-    bool sums = strcmp(member_text(table, "engine"), "SummingMergeTree") == 0, good = true;
+    const char *sorting = table->sorting_key;
+    const char *partition = table->partition_key, *name;
+    bool sums = strcmp(table->engine, "SummingMergeTree") == 0, good = true;
     bool needs_order = false;
-    json_t *columns = json_object_get(table, "columns"), *value;
+    json_t *value;
     json_t *keys = json_object(), *aggregates = json_object();
     read_list(sorting, keys); /* a key may have expressions too */
     read_list(partition, keys);
     json_object_foreach (items, name, value) {
         const char *given = member_text(types, name);
-        const char *type = member_at(json_object_get(columns, name), 0);
+        const char *type = structure_column(table, name).type;
         if (view_rows_of(json_string_value(value)) == VIEW_ROWS_EACH) {
             keeps_order = keeps_order && cast_keeps(given, type, false);
             continue;
@@ -224,9 +224,9 @@ static bool columns_merge(json_t *items, const json_t *types, const json_t *tabl
         if (json_object_get(aggregates, name) == NULL)
             good = good && json_object_get(keys, name) &&
                    !mentions(json_string_value(value), aggregates);
-    json_object_foreach (columns, name, value) /* type, whether it is stored, its default */
-        if (json_object_get(items, name) == NULL && json_is_true(json_array_get(value, 1)))
-            good = good && *member_at(value, 2) == '\0';
+    structure_foreach (table, column)
+        if (json_object_get(items, column->name) == NULL && column->is_stored)
+            good = good && *column->rule == '\0';
     good = good && !mentions(sorting, aggregates) && !mentions(partition, aggregates);
     good = good && (keeps_order || !needs_order);
     json_decref(aggregates);
@@ -234,26 +234,25 @@ static bool columns_merge(json_t *items, const json_t *types, const json_t *tabl
     return good;
 }
 
-bool view_groups_merge(const char *select, const json_t *types, const char *schema)
+bool view_groups_merge(const char *select, const json_t *types, const struct table_structure *table)
 {
     struct insert_lexer lexer = select_lexer(select);
     struct token first = insert_lexer_next(&lexer);
-    json_t *table = json_loads(schema, 0, NULL), *items = json_object();
-    const char *engine = member_text(table, "engine");
+    json_t *items = json_object();
+    const char *engine = table->engine;
     bool has_source, has_keys;
     char *list = select_until(&lexer, "FROM", &has_source);
     char *source = select_until(&lexer, "GROUP", &has_keys);
     bool merges =
         types &&
         (strcmp(engine, "SummingMergeTree") == 0 || strcmp(engine, "AggregatingMergeTree") == 0) &&
-        *member_text(table, "arguments") == '\0' && token_is_word(&lexer, &first, "SELECT") &&
-        has_source && view_rows_of(source) == VIEW_ROWS_EACH &&
+        *table->arguments == '\0' && token_is_word(&lexer, &first, "SELECT") && has_source &&
+        view_rows_of(source) == VIEW_ROWS_EACH &&
         view_rows_of(select + lexer.pos) == VIEW_ROWS_EACH && read_list(list, items) &&
         columns_merge(items, types, table, has_keys,
                       !view_text_joins(select) && groups_by_items(lexer, items));
     free(source);
     free(list);
     json_decref(items);
-    json_decref(table);
     return merges;
 }

@@ -10,12 +10,14 @@
 #ifndef CHXA_SQL_VIEW_GROUPS_H
 #define CHXA_SQL_VIEW_GROUPS_H
 
+#include "sql/table_structure.h"
+
 #include <jansson.h>
 #include <stdbool.h>
 
 /* True if the table merges the view's groups as described above.
- * select: as ClickHouse prints it. types: of its columns, by name; NULL: not known. schema: of the
- * view's table (tables/schema/table_schema.h). */
-bool view_groups_merge(const char *select, const json_t *types, const char *schema);
+ * select: as ClickHouse prints it. types: of its columns, by name; NULL: not known. */
+bool view_groups_merge(const char *select, const json_t *types,
+                       const struct table_structure *table);
 
 #endif

@@ -35,16 +35,15 @@ static char *arguments_of(const char *expression, const char *function)
 
 /* Adds each stored DateTime column without a time zone to the DESCRIBE and to key->times, so that
  * the answer shows its zone. */
-static void put_time_columns(struct partition_key *key, json_t *columns, struct buf *sql)
+static void put_time_columns(struct partition_key *key, const struct table_structure *structure,
+                             struct buf *sql)
 {
-    const char *name = NULL;
-    const json_t *column = NULL; /* type, stored, rule */
     key->times = mem_made(json_object());
-    json_object_foreach (columns, name, column) {
-        const char *type = member_at(column, 0);
+    structure_foreach (structure, column) {
+        const char *name = column->name, *type = column->type;
         bool is_escaped = strstr(name, "\\x") != NULL; /* the real name is not UTF-8 */
         if (!chxa_has_prefix(type, "DateTime") || strchr(type, '\'') || is_escaped ||
-            !json_is_true(json_array_get(column, 1)))
+            !column->is_stored)
             continue;
         sql_put(sql, "toTimeZone(%i, timezoneOf(%i)), ", name, name);
         json_object_set_new(key->times, name, json_null());
@@ -52,10 +51,9 @@ static void put_time_columns(struct partition_key *key, json_t *columns, struct 
 }
 
 void partition_key_begin(struct partition_key *key, const char *database, const char *table,
-                         const char *schema, struct buf *sql)
+                         const struct table_structure *structure, struct buf *sql)
 {
-    json_t *root = json_loads(schema, 0, NULL);
-    const char *text = member_text(root, "partition_key");
+    const char *text = structure->partition_key;
     char *list = arguments_of(text, *text == '(' ? "" : "tuple");
     key->text = mem_strdup(*text ? text : "tuple()");
     key->expressions = select_split(list ? list : text, &key->n);
@@ -63,10 +61,9 @@ void partition_key_begin(struct partition_key *key, const char *database, const 
     buf_puts(sql, "DESCRIBE (SELECT ");
     for (size_t i = 0; i < key->n; i++)
         buf_printf(sql, "%s AS chxa_key_%zu, ", key->expressions[i], i);
-    put_time_columns(key, json_object_get(root, "columns"), sql);
+    put_time_columns(key, structure, sql);
     sql_put(sql, "toDateTime(0, timezone()) FROM %t)", database, table);
     free(list);
-    json_decref(root);
 }
 
 bool partition_key_finish(struct partition_key *key, const json_t *rows)
@@ -91,10 +88,9 @@ void partition_key_clear(struct partition_key *key)
     *key = (struct partition_key){0};
 }
 
-char *partition_key_describe(const char *schema)
+char *partition_key_describe(const struct table_structure *structure)
 {
-    json_t *root = json_loads(schema, 0, NULL);
-    struct insert_lexer lexer = select_lexer(member_text(root, "partition_key"));
+    struct insert_lexer lexer = select_lexer(structure->partition_key);
     struct buf text = {0};
     buf_puts(&text, lexer.len ? lexer.text : "tuple()");
     for (struct token token = insert_lexer_next(&lexer);
@@ -102,12 +98,11 @@ char *partition_key_describe(const char *schema)
         char *name = token.kind == TOKEN_WORD || token.kind == TOKEN_QUOTED
                          ? token_name(&lexer, &token)
                          : NULL;
-        const json_t *column = json_object_get(json_object_get(root, "columns"), name);
+        const struct table_column *column = structure_find(structure, name);
         if (column)
-            buf_printf(&text, " with %s %s", name, member_at(column, 0));
+            buf_printf(&text, " with %s %s", name, column->type);
         free(name);
     }
-    json_decref(root);
     return buf_take(&text);
 }
 

@@ -9,6 +9,7 @@
 #define CHXA_SQL_KEY_PARTITION_KEY_H
 
 #include "base/buf.h"
+#include "sql/table_structure.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -23,17 +24,16 @@ struct partition_key {
     json_t *times;
 };
 
-/* Reads the expressions into a zeroed key, and appends the query for the rest. schema: as in
- * tables/schema/table_schema.h. */
+/* Reads the expressions into a zeroed key, and appends the query for the rest. */
 void partition_key_begin(struct partition_key *key, const char *database, const char *table,
-                         const char *schema, struct buf *sql);
+                         const struct table_structure *structure, struct buf *sql);
 /* Takes that query's rows. False if they are not understood. */
 bool partition_key_finish(struct partition_key *key, const json_t *rows);
 void partition_key_clear(struct partition_key *key);
 
 /* Returns the key's text and the types of its columns (malloc'd). Tables for which that is equal give
  * a value the same id. */
-char *partition_key_describe(const char *schema);
+char *partition_key_describe(const struct table_structure *structure);
 
 /* False if no ordinary value has this id. A date outside its type's range may still give it. */
 bool partition_key_may_give(const struct partition_key *key, const char *id);

@@ -5,7 +5,6 @@
 #include "sql/key/select_term.h"
 
 #include "base/mem.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/select_text.h"
 
@@ -161,9 +160,8 @@ static bool find_input(const struct query *query, const char *name, struct term 
 {
     const struct select_source *source = query->source;
     struct query inner = {query->terms, source, query, .depth = query->depth + 1};
-    const json_t *column = json_object_get(source->columns, name);
-    const char *rule = member_at(column, 2);
-    bool is_listed = column && (*rule == '\0' || chxa_has_prefix(rule, "DEFAULT"));
+    const struct table_column *column = structure_find(source->structure, name);
+    bool is_listed = column && (*column->rule == '\0' || chxa_has_prefix(column->rule, "DEFAULT"));
     if (query->subquery)
         is_listed = find_output(&inner, query->subquery, name, ret_term);
     else

@@ -7,11 +7,12 @@
 #define CHXA_SQL_KEY_SELECT_TERM_H
 
 #include "sql/key/term.h"
+#include "sql/table_structure.h"
 
 /* The table whose new rows the view gets. */
 struct select_source {
-    const char *path;      /* database.table */
-    const json_t *columns; /* as in its schema (tables/schema/table_schema.h) */
+    const char *path;                        /* database.table */
+    const struct table_structure *structure; /* NULL: not known */
     term_name_cb *column;
     const void *arg;
 };

@@ -84,20 +84,17 @@ void table_defaults_ask(struct ch_client *client, const struct ch_caps *caps,
                         const struct defaults_question *question, table_defaults_cb *done,
                         void *arg)
 {
-    enum { TYPE, IS_STORED, RULE };
     const struct ch_table *table = question->table;
     struct asking *asking = mem_alloc(sizeof *asking);
     *asking = (struct asking){.client = client, .done = done, .arg = arg};
-    json_t *schema = json_loads(table->schema, 0, nullptr);
     struct buf tests = {};
     struct buf defaults = {};
     struct buf parts = {};
     for (void *at = json_object_iter(question->columns); at;
          at = json_object_iter_next(question->columns, at)) {
         const char *name = json_object_iter_key(at);
-        const json_t *column = json_object_get(json_object_get(schema, "columns"), name);
         sql_put(&tests, " AND countIf(is_old AND column = %q) < uniqExactIf(name, is_old)", name);
-        sql_put(&defaults, ", %s", expression_of(member_at(column, RULE)));
+        sql_put(&defaults, ", %s", expression_of(structure_column(table->structure, name).rule));
     }
     if (caps->has_deterministic)
         put_any_call_varies(buf_str(&defaults), &tests);
@@ -111,5 +108,4 @@ void table_defaults_ask(struct ch_client *client, const struct ch_caps *caps,
                      " WHERE database = %q AND table = %q",
                      &parts, &tests, table->database, table->table);
     buf_clear(&defaults);
-    json_decref(schema);
 }

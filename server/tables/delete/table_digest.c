@@ -32,17 +32,14 @@ enum { COLUMN_TYPE, COLUMN_IS_COMPUTED };
 
 json_t *table_digest_columns(const struct ch_table *table)
 {
-    enum { TYPE, IS_STORED, RULE };
-    json_t *schema = json_loads(table->schema, 0, nullptr);
     json_t *stored = mem_made(json_object());
     for (size_t i = 0; i < table->n_columns; i++) {
-        json_t *column = json_object_get(json_object_get(schema, "columns"), table->columns[i]);
-        if (json_is_true(json_array_get(column, IS_STORED)))
-            json_object_set_new(stored, table->columns[i],
-                                json_pack("[O, b]", json_array_get(column, TYPE),
-                                          table_default_is_computed(member_at(column, RULE))));
+        const struct table_column column = structure_column(table->structure, table->columns[i]);
+        if (column.is_stored)
+            json_object_set_new(
+                stored, column.name,
+                json_pack("[s, b]", column.type, table_default_is_computed(column.rule)));
     }
-    json_decref(schema);
     return stored;
 }
 
@@ -104,10 +101,10 @@ static bool is_engine(const struct ch_table *table, const char *name)
 }
 
 /* FINAL hides a cancel row or a tombstone whose other row is missing, although merges keep it. */
-static bool final_hides_rows(const struct ch_table *table, const json_t *schema)
+static bool final_hides_rows(const struct ch_table *table)
 {
     size_t n = 0;
-    char **arguments = select_split(member_text(schema, "arguments"), &n);
+    char **arguments = select_split(table->structure->arguments, &n);
     mem_free_texts(arguments, n);
     return is_engine(table, "CollapsingMergeTree") ||
            (is_engine(table, "ReplacingMergeTree") && n > 1);
@@ -129,12 +126,11 @@ static void add_key_columns(const char *key, json_t *columns)
     mem_free_texts(elements, n);
 }
 
-static bool reads_only_keys(const char *condition, const struct ch_table *table,
-                            const json_t *schema)
+static bool reads_only_keys(const char *condition, const struct ch_table *table)
 {
     json_t *keys = mem_made(json_object());
-    add_key_columns(member_text(schema, "sorting_key"), keys);
-    add_key_columns(member_text(schema, "partition_key"), keys);
+    add_key_columns(table->structure->sorting_key, keys);
+    add_key_columns(table->structure->partition_key, keys);
     bool reads_other = false;
     for (struct walk walk = walk_of(condition); !reads_other && walk_next(&walk);) {
         struct insert_lexer lexer = walk.lexer;
@@ -152,21 +148,18 @@ static bool reads_only_keys(const char *condition, const struct ch_table *table,
 }
 
 /* A GraphiteMergeTree rounds the time in its key. */
-static enum merges merges_of(const struct digest_question *question, const json_t *schema)
+static enum merges merges_of(const struct digest_question *question)
 {
     const struct ch_table *table = question->table;
     if (!is_engine(table, "GraphiteMergeTree") &&
-        (!question->condition || reads_only_keys(question->condition, table, schema)))
+        (!question->condition || reads_only_keys(question->condition, table)))
         return MERGES_COMBINE;
     return is_engine(table, "ReplacingMergeTree") ? MERGES_REPLACE : MERGES_KEEP;
 }
 
 bool table_digest_is_only_final(const struct ch_table *table)
 {
-    json_t *schema = json_loads(table->schema, 0, nullptr);
-    bool is = final_hides_rows(table, schema) || is_engine(table, "GraphiteMergeTree");
-    json_decref(schema);
-    return is;
+    return final_hides_rows(table) || is_engine(table, "GraphiteMergeTree");
 }
 
 /* ---- the query ---- */
@@ -263,7 +256,6 @@ static void put_select(const struct digest_question *question, const char *slot,
 static void put_query(const struct digest_question *question, struct digesting *digesting)
 {
     const struct ch_table *table = question->table;
-    json_t *schema = json_loads(table->schema, 0, nullptr);
     struct buf *sql = &digesting->sql;
     struct buf hashes = {};
     bool only_counts = question->effort == DIGEST_COUNT;
@@ -271,8 +263,8 @@ static void put_query(const struct digest_question *question, struct digesting *
     digesting->has_hashes = !only_counts && put_hashes(question, digesting->apart, &hashes);
     if (!digesting->has_hashes)
         buf_clear(&hashes);
-    bool has_final = combines && !final_hides_rows(table, schema);
-    digesting->merges = has_final ? merges_of(question, schema) : MERGES_KEEP;
+    bool has_final = combines && !final_hides_rows(table);
+    digesting->merges = has_final ? merges_of(question) : MERGES_KEEP;
     bool only_final = combines && !question->condition && table_digest_is_only_final(table);
     put_select(question, "stored", buf_str(&hashes), only_final ? " FINAL" : "", sql);
     if (has_final && !only_final) {
@@ -283,7 +275,6 @@ static void put_query(const struct digest_question *question, struct digesting *
     for (size_t i = 0; digesting->has_hashes && i <= json_object_size(digesting->apart); i++)
         buf_puts(&digesting->shape, "i");
     buf_clear(&hashes);
-    json_decref(schema);
 }
 
 /* ---- asking ---- */

@@ -192,14 +192,8 @@ static bool names_ephemeral(const char *rule, json_t *columns)
 bool table_keeps_rows_as_sent(const struct ch_table *table)
 {
     bool keeps = strcmp(table->engine, "MergeTree") == 0;
-    if (!keeps || strstr(table->schema, "EPHEMERAL") == NULL) /* saves most writes the parsing */
-        return keeps;
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    json_t *column = NULL;
-    const char *name = NULL;
-    json_object_foreach (json_object_get(schema, "columns"), name, column)
-        keeps = keeps && !chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL");
-    json_decref(schema);
+    structure_foreach (table->structure, column)
+        keeps = keeps && !chxa_has_prefix(column->rule, "EPHEMERAL");
     return keeps;
 }
 

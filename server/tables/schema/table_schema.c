@@ -18,6 +18,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -98,6 +99,76 @@ char *table_schema_encode(const struct table_schema *schema)
     return text;
 }
 
+struct parsed {
+    struct table_structure structure; /* first, so that a cast finds the rest */
+    atomic_size_t holders;
+    json_t *root; /* owns the texts */
+    struct table_column columns[];
+};
+
+const struct table_structure *table_schema_parse(const char *schema)
+{
+    json_t *root = json_loads(schema, 0, nullptr);
+    json_t *columns = json_object_get(root, "columns");
+    struct parsed *parsed =
+        mem_alloc(sizeof *parsed + json_object_size(columns) * sizeof *parsed->columns);
+    size_t n = 0;
+    const char *name = nullptr;
+    const json_t *cells = nullptr;
+    json_object_foreach (columns, name, cells)
+        parsed->columns[n++] = (struct table_column){
+            .name = name,
+            .type = member_at(cells, COLUMN_TYPE),
+            .rule = member_at(cells, COLUMN_RULE),
+            .is_stored = json_is_true(json_array_get(cells, COLUMN_STORED)),
+        };
+    qsort(parsed->columns, n, sizeof *parsed->columns, structure_compare_columns);
+    parsed->structure = (struct table_structure){
+        .uuid = member_text(root, "uuid"),
+        .engine = member_text(root, "engine"),
+        .arguments = member_text(root, "arguments"),
+        .partition_key = member_text(root, "partition_key"),
+        .sorting_key = member_text(root, "sorting_key"),
+        .ttl = member_text(root, "ttl"),
+        .columns = parsed->columns,
+        .n_columns = n,
+        .n_renames = json_object_size(json_object_get(root, "alters")),
+    };
+    atomic_init(&parsed->holders, 1);
+    parsed->root = root;
+    return &parsed->structure;
+}
+
+void table_structure_hold(const struct table_structure *structure)
+{
+    if (structure)
+        atomic_fetch_add(&((struct parsed *)structure)->holders, 1);
+}
+
+void table_structure_release(const struct table_structure *structure)
+{
+    struct parsed *parsed = (struct parsed *)structure;
+    if (parsed == nullptr || atomic_fetch_sub(&parsed->holders, 1) > 1)
+        return;
+    json_decref(parsed->root);
+    free(parsed);
+}
+
+static const json_t *member_of(const struct table_structure *structure, const char *name)
+{
+    return structure ? json_object_get(((const struct parsed *)structure)->root, name) : nullptr;
+}
+
+bool table_structure_has_rename(const struct table_structure *structure, const char *alter)
+{
+    return json_object_get(member_of(structure, "alters"), alter) != nullptr;
+}
+
+char *table_structure_columns_text(const struct table_structure *structure)
+{
+    return json_dumps(member_of(structure, "columns"), JSON_COMPACT | JSON_SORT_KEYS);
+}
+
 /* `name` may be that of a subcolumn. */
 static bool has_default(const struct table_schema *schema, const char *name)
 {
@@ -152,7 +223,7 @@ bool table_schema_has_time_of_day(const struct table_schema *schema)
     return false;
 }
 
-char *table_schema_structure(const struct table_schema *schema)
+char *table_schema_outbox_list(const struct table_schema *schema)
 {
     static const char constraint[] = "CONSTRAINT ";
     struct buf sql = {0};
@@ -183,26 +254,6 @@ bool table_schema_may_name(const char *schema, const char *name, size_t len)
         if (strncasecmp(at + 1, name, len) == 0 && strncmp(at + 1 + len, "\":[", 3) == 0)
             return true;
     return false;
-}
-
-json_t *table_schema_types(const struct table_schema *schema)
-{
-    json_t *types = mem_made(json_object());
-    for (size_t i = 0; i < schema->n_columns; i++) {
-        const struct table_schema_column *column = &schema->columns[i];
-        if (!strpbrk(column->name, "\"\\") && !strpbrk(column->type, "\"\\"))
-            json_object_set_new(types, column->name, json_string(column->type));
-    }
-    return types;
-}
-
-bool table_schema_stores(const char *schema, const char *name)
-{
-    json_t *whole = json_loads(schema, 0, nullptr);
-    const json_t *column = json_object_get(json_object_get(whole, "columns"), name);
-    bool is_stored = json_is_true(json_array_get(column, 1));
-    json_decref(whole);
-    return is_stored;
 }
 
 /* Searches the JSON text directly. No string value can match: its quotes would be escaped. */
@@ -294,16 +345,35 @@ char *table_schema_add_replicas(const char *schema, size_t copies)
     return copies > 1 ? mem_printf("{\"copies\":%zu,%s", copies, schema + 1) : mem_strdup(schema);
 }
 
-void table_schema_add_replica_id(char **schema, const char *replica_id)
+/* Replaces *schema with one of that format, which has the member too. Takes the value. */
+static void add_member(char **schema, int format, const char *name, json_t *value)
 {
-    if (replica_id == NULL)
-        return;
     json_t *root = mem_made(json_loads(*schema, 0, NULL));
-    json_object_set_new(root, "format", json_integer(SCHEMA_FORMAT_WITH_REPLICA));
-    json_object_set_new(root, "replica", json_string(replica_id));
+    json_object_set_new(root, "format", json_integer(format));
+    json_object_set_new(root, name, value);
     free(*schema);
     *schema = mem_made(json_dumps(root, JSON_COMPACT));
     json_decref(root);
+}
+
+void table_schema_add_drop_limit(char **schema, uint64_t bytes)
+{
+    if (bytes)
+        add_member(schema, SCHEMA_FORMAT_WITH_LIMIT, "drop_limit", json_integer((json_int_t)bytes));
+}
+
+uint64_t table_schema_drop_limit(const char *schema)
+{
+    json_t *root = json_loads(schema, 0, nullptr);
+    uint64_t bytes = (uint64_t)member_number(root, "drop_limit");
+    json_decref(root);
+    return bytes;
+}
+
+void table_schema_add_replica_id(char **schema, const char *replica_id)
+{
+    if (replica_id)
+        add_member(schema, SCHEMA_FORMAT_WITH_REPLICA, "replica", json_string(replica_id));
 }
 
 char *table_schema_replica_id(const char *schema)

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Builds the fingerprint of a table's structure, which table_schema_compatible (table.h) reads.
- * Pure; any thread. Internal to the table files.
+ * Records store it as text. Other folders parse it only with table_schema_parse. Pure; any thread.
  */
 #ifndef CHXA_CH_TABLE_SCHEMA_H
 #define CHXA_CH_TABLE_SCHEMA_H
+
+#include "sql/table_structure.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -33,11 +35,18 @@ struct table_schema {
 
 /* Canonical JSON text, malloc'd; NULL when the engine cannot be parsed. */
 char *table_schema_encode(const struct table_schema *schema);
-/* Returns a new object with the columns' types by name. It leaves out a column whose name or type has
- * a double quote or a backslash. */
-json_t *table_schema_types(const struct table_schema *schema);
-/* True if the table has a column of that name, which is neither ALIAS nor EPHEMERAL. */
-bool table_schema_stores(const char *schema, const char *name);
+
+/* Reads a schema of any format, with one hold on the result. What the text lacks reads as empty, and so
+ * does NULL. A ch_table has its own parsed already. */
+const struct table_structure *table_schema_parse(const char *schema);
+/* The last release frees the structure. NULL is fine for both. */
+void table_structure_hold(const struct table_structure *structure);
+void table_structure_release(const struct table_structure *structure);
+/* True if the server listed this RENAME COLUMN, as in table_schema.alters. */
+bool table_structure_has_rename(const struct table_structure *structure, const char *alter);
+/* Returns the schema's text for the columns, malloc'd. NULL if it has none, or for NULL. */
+char *table_structure_columns_text(const struct table_structure *structure);
+
 bool table_schema_has_projection(const char *schema);
 /* True if a DEFAULT may read a column that has a default itself. */
 bool table_schema_chains_defaults(const struct table_schema *schema);
@@ -57,8 +66,13 @@ char *table_schema_take_folder(const char *staged, const char *now);
 char *table_schema_at_replica(const char *staged, const char *now);
 /* Returns a malloc'd copy of a Distributed table's schema with its route's fingerprint added. */
 char *table_schema_add_route(const char *schema, const char *fingerprint);
+/* Replaces *schema with one that has a limit of table_replace.h, because a write keeps it there. Does
+ * nothing for 0. */
+void table_schema_add_drop_limit(char **schema, uint64_t bytes);
+/* Returns that limit, or 0. */
+uint64_t table_schema_drop_limit(const char *schema);
 /* Returns the columns, with their defaults, and the constraints, as in a CREATE TABLE; malloc'd.
  * Codecs and the like are left out. */
-char *table_schema_structure(const struct table_schema *schema);
+char *table_schema_outbox_list(const struct table_schema *schema);
 
 #endif

@@ -574,13 +574,9 @@ static unsigned user_functions_in_rules(const struct ch_table *table)
 {
     if (!user_functions_may_be_in(table->schema))
         return 0;
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    const json_t *column;
-    const char *name;
     unsigned asks = 0;
-    json_object_foreach (json_object_get(schema, "columns"), name, column)
-        asks |= user_functions_in(member_at(column, 2)); /* of [type, stored, rule] */
-    json_decref(schema);
+    structure_foreach (table->structure, column)
+        asks |= user_functions_in(column->rule);
     return asks;
 }
 

@@ -4,6 +4,7 @@
  */
 #include "lib/suite.h"
 #include "sql/batch/view_groups.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdio.h>
 
@@ -57,8 +58,10 @@ static bool merges(const char *select, const char *engine, const char *arguments
                        engine, arguments, key, type, rule);
     ck_assert_int_lt(len, (int)sizeof schema);
     json_t *types = json_pack("{s:s, s:s}", "k", key_given, "v", given);
-    bool result = view_groups_merge(select, types, schema);
-    ck_assert(!view_groups_merge(select, NULL, schema));
+    const struct table_structure *table = table_schema_parse(schema);
+    bool result = view_groups_merge(select, types, table);
+    ck_assert(!view_groups_merge(select, NULL, table));
+    table_structure_release(table);
     json_decref(types);
     return result;
 }

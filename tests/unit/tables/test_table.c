@@ -341,7 +341,10 @@ START_TEST(types_by_name)
                                .sampling_key = "",
                                .columns = own,
                                .n_columns = 4};
-    struct ch_table table = {.types = table_schema_types(&one)};
+    struct ch_table loaded = {.schema = table_schema_encode(&one)}, table;
+    loaded.structure = table_schema_parse(loaded.schema);
+    ch_table_copy(&loaded, &table);
+    ch_table_clear(&loaded); /* the copy keeps the structure */
     size_t len = 0;
     const char *type = ch_table_type(&table, "a", &len);
     ck_assert(type && len == 5 && strncmp(type, "Int64", 5) == 0);

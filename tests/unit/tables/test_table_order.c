@@ -36,7 +36,7 @@ START_TEST(the_columns_decide)
         "\"partition_key\":\"d\",\"columns\":{\"k\":[\"String\",true],\"d\":[\"Date\",true],"
         "\"alias\":[\"String\",false],\"v\":[\"%s\",true]}}",
         tables[_i].engine, tables[_i].arguments, tables[_i].key, tables[_i].type);
-    ck_assert_int_eq(table_order_matters(schema), tables[_i].matters);
+    ck_assert_int_eq(table_order_matters_staged(schema), tables[_i].matters);
     free(schema);
 }
 END_TEST

@@ -118,7 +118,7 @@ static bool loses_order(const struct search *search)
         const struct chxa_target *table = &first->target;
         if (table->schema == nullptr ||
             (!find_name(search->ordered, table->database, table->table) &&
-             !table_order_matters(table->schema)))
+             !table_order_matters_staged(table->schema)))
             continue;
         for (const struct chxa_write *entry = first; entry < end; entry++)
             if (entry->n_parts && target_equal(&entry->target, table) &&

@@ -17,6 +17,7 @@
 #include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
 #include "tables/schema/table_lossless.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -71,12 +72,12 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
         commit_wait(commit, NULL);
         return;
     }
-    json_t *staged = json_loads(table->target->schema, 0, NULL);
+    const struct table_structure *staged = table_schema_parse(table->target->schema);
     size_t n_before = commit->n_lost;
     bool by_rename = false;
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         const char *alter = ch_text(rows, i, ALTER);
-        if (json_object_get(json_object_get(staged, "alters"), alter) ||
+        if (table_structure_has_rename(staged, alter) ||
             (i > 0 && strcmp(alter, ch_text(rows, i - 1, ALTER)) == 0))
             continue;
         for (size_t j = 0; j < table->n_parts; j++)
@@ -86,7 +87,7 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
                 by_rename |= ch_number(rows, i, IS_RENAME) != 0;
             }
     }
-    json_decref(staged);
+    table_structure_release(staged);
     if (by_rename)
         commit_tell_renamed(commit, table->target);
     else if (commit->n_lost > n_before)
@@ -104,13 +105,10 @@ bool commit_reads_missed(const struct commit *commit, const struct commit_table 
 bool commit_checks_renames(struct commit *commit, struct commit_table *table,
                            const struct ch_table *now)
 {
-    json_t *schema = json_loads(now->schema, 0, NULL);
-    bool has_renames = json_object_size(json_object_get(schema, "alters")) > 0;
-    json_decref(schema);
     struct error error = {0};
     bool fits = txn_check_schema(commit->op.txn, table->target, now, &error) == 0;
     error_clear(&error);
-    if ((fits && !has_renames) || table->target->schema == NULL)
+    if ((fits && now->structure->n_renames == 0) || table->target->schema == NULL)
         return false;
     char since_s[sizeof "4294967295"];
     bool only_renames = fits || commit_reads_missed(commit, table, now);

@@ -18,7 +18,6 @@
 #include "tables/delete/table_backlog.h"
 #include "tables/delete/table_defaults.h"
 #include "tables/delete/table_marks.h"
-#include "tables/schema/table_schema.h"
 #include "views/readers/view_policies.h"
 
 #include <stdlib.h>
@@ -212,11 +211,10 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     check->columns = check->sent_digests ? json_incref(json_object_get(removal->sight, "columns"))
                                          : table_digest_columns(table);
     if (!removal->entry->condition) {
-        char *uuid = table_schema_uuid(table->schema);
-        check->is_rebuilt = removal->is_decided && removal->sight &&
-                            strcmp(uuid, member_text(removal->sight, "uuid")) != 0;
+        check->is_rebuilt =
+            removal->is_decided && removal->sight &&
+            strcmp(table->structure->uuid, member_text(removal->sight, "uuid")) != 0;
         check->removal.own = check->is_rebuilt ? nullptr : removal->own;
-        free(uuid);
     }
     /* These changes stay listed, because one may have come between the sight's digests and its marks. */
     check->owes_read = check->read_marks && check->sent_digests && !removal->is_decided;

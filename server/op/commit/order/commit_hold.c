@@ -261,7 +261,7 @@ static bool order_matters(const struct chxa_record *record)
         for (size_t j = 0; j < shares.n; j++)
             if (json_array_size(shares.items[j].combining))
                 return true;
-        if (write->n_parts && table_order_matters(write->target.schema))
+        if (write->n_parts && table_order_matters_staged(write->target.schema))
             return true;
     }
     return false;

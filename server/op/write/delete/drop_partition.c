@@ -185,6 +185,6 @@ void write_drops(struct op *op)
     struct dropping *dropping = mem_alloc(sizeof *dropping);
     struct buf sql = {0};
     dropping->write = write;
-    partition_key_begin(&dropping->key, table->database, table->table, table->schema, &sql);
+    partition_key_begin(&dropping->key, table->database, table->table, table->structure, &sql);
     ch_select_tables(op->coord->client, CH_JSON_ROWS("tt"), key_known, dropping, "%b", &sql);
 }

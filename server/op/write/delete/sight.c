@@ -12,7 +12,6 @@
 #include "tables/delete/table_backlog.h"
 #include "tables/delete/table_digest.h"
 #include "tables/delete/table_marks.h"
-#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 
@@ -67,9 +66,7 @@ void write_sight(struct op *op)
         json_pack("{s:o, s:s*, s:I}", "table",
                   json_sprintf("%s.%s", entry->target.database, entry->target.table), "drops",
                   entry->overwrite, "number", (json_int_t)entry->condition_number));
-    char *uuid = table_schema_uuid(sight->table->schema);
-    json_object_set_new(write->sight, "uuid", json_string(uuid));
-    free(uuid);
+    json_object_set_new(write->sight, "uuid", json_string(sight->table->structure->uuid));
     op_start(&sight->op, &sight_kind, op->coord, nullptr, nullptr);
 }
 

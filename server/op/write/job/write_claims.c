@@ -255,8 +255,7 @@ static int64_t name_table(const struct coord_write *write, size_t i)
 {
     const struct ch_table *table = &write->graph->tables[i];
     struct hash *hash = hash_new();
-    json_t *schema = json_loads(table->schema, 0, nullptr);
-    const char *uuid = table->route ? "" : member_text(schema, "uuid");
+    const char *uuid = table->route ? "" : table->structure->uuid;
     if (*table->path_hash || uuid[strspn(uuid, "0-")]) {
         hash_text(hash, *table->path_hash ? table->path_hash : uuid);
     } else {
@@ -268,7 +267,6 @@ static int64_t name_table(const struct coord_write *write, size_t i)
         hash_text(hash, write->graph->tables[0].database);
         hash_text(hash, write->graph->tables[0].table);
     }
-    json_decref(schema);
     return name_of(hash);
 }
 

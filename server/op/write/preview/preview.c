@@ -17,7 +17,6 @@
 #include "sql/job/simple_select.h"
 #include "sql/sql.h"
 #include "sql/walk.h"
-#include "tables/schema/table_schema.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -297,7 +296,7 @@ static bool names_virtual_column(const char *text, const struct ch_table *table)
         struct insert_lexer lexer = walk.lexer;
         char *name = token_name(&lexer, &walk.token);
         names = name && chxa_has_word(VIRTUAL_COLUMNS, name, strncmp) &&
-                json_object_get(table->types, name) == nullptr;
+                ch_table_type(table, name, &(size_t){}) == nullptr;
         free(name);
     }
     return names;
@@ -461,7 +460,7 @@ static void pruned(void *arg, const struct ch_answer *answer)
 /* An ALIAS column does not count, because it may ask the clock. */
 static bool is_column(const void *table, const char *name)
 {
-    return table_schema_stores(((const struct ch_table *)table)->schema, name);
+    return structure_column(((const struct ch_table *)table)->structure, name).is_stored;
 }
 
 /* With indexHint, ClickHouse chooses the parts as it would for the statement, and reads no column. A
