@@ -316,6 +316,7 @@ static void ask_about_parts(struct kept_rows_check *check, const struct table_wi
         .since_s = listed ? (uint64_t)check->tables.record.created_ms / 1000 : 0,
         .has_marks = *window->path != '\0',
         .may_cancel = table_engine_cancels(window->engine),
+        .may_be_lazy = check->op.coord->caps.has_lazy_tables,
     };
     check->is_behind = check->fetches = false;
     check->keeps_values = chxa_has_word("MergeTree ReplicatedMergeTree", window->engine, strncmp);

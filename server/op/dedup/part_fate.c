@@ -188,7 +188,15 @@ static void answered(void *arg, const struct ch_answer *answer)
         for (size_t i = 0; i < N_NUMBERS; i++)
             part->n[i] = ch_number(rows, row, 2 + i);
     }
-    search->done(search->arg, answer->code, answer->error, fate_of_all(search));
+    struct error unlisted = {};
+    for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++)
+        if (*it->partition == '\0')
+            error_set(&unlisted, CHXA_E_BUSY, "ClickHouse has not loaded the table yet");
+    if (unlisted.code)
+        search->done(search->arg, unlisted.code, &unlisted, FATE_UNKNOWN);
+    else
+        search->done(search->arg, answer->code, answer->error, fate_of_all(search));
+    error_clear(&unlisted);
     free(search->parts);
     free(search);
 }
@@ -207,6 +215,17 @@ static void put_deletes(struct buf *sql, const char *of_table, unsigned long lon
                " `block_numbers.partition_id` AS id, `block_numbers.number` AS number WHERE %s"
                " AND match(command, " PART_FATE_DELETES "))))",
                of_table, of_table, since_s, of_table);
+}
+
+/* Appends a row without a partition if the table lists no part at all, and is not known to be empty. */
+static void put_unlisted(struct buf *sql, const struct fate_question *question)
+{
+    sql_put(sql,
+            " UNION ALL SELECT '', '', 0, 0, 0, 0, 0, 0, 0, 0, 0, 0"
+            " WHERE (SELECT count() FROM system.parts WHERE database = %q AND table = %q) = 0"
+            " AND (SELECT count() FROM system.tables WHERE database = %q AND name = %q"
+            " AND endsWith(engine, 'MergeTree') AND total_rows = 0) = 0",
+            question->database, question->table, question->database, question->table);
 }
 
 void part_fate_find(struct ch_client *client, const struct fate_question *question,
@@ -229,6 +248,8 @@ void part_fate_find(struct ch_client *client, const struct fate_question *questi
         sql_put(&sql, ", %q", id ? id : "");
     }
     buf_puts(&sql, ")");
+    if (question->may_be_lazy)
+        put_unlisted(&sql, question);
     ch_select_tables(client, CH_ROWS("ttnnnnnnnnnn"), answered, search, "%b", &sql);
     buf_clear(&of_table);
 }

@@ -33,9 +33,10 @@ struct fate_question {
     uint64_t since_s;     /* a time before they were written */
     bool has_marks;       /* no other part has their identity */
     bool may_cancel;      /* a merge may leave no rows */
+    bool may_be_lazy;     /* after a restart, the table may list no parts until its first use */
 };
 
-/* Errors as in ch_ask.h. */
+/* Errors as in ch_ask.h; BUSY: a lazy table is not loaded. */
 typedef void part_fate_cb(void *arg, int code, struct error *error, enum part_fate fate);
 /* Finds the parts' fate with one query. What the question points to must live until the
  * callback. */

@@ -5,7 +5,8 @@ import pytest
 
 from clickhouse_http import ask
 from fixtures import sqlite as store_name  # noqa: F401
-from rest import Client
+from meddling_proxy import Proxy
+from rest import Client, split_url
 
 pytestmark = [pytest.mark.usefixtures("only_26", "lazy"), pytest.mark.versions(since="26.7")]
 
@@ -18,10 +19,14 @@ def lazy(engine):
     engine.query(f"CREATE DATABASE {engine.database} ENGINE = Atomic SETTINGS lazy_load_tables = 1")
 
 
-def unload(engine):
+def reattach(engine):
     """As after a restart of ClickHouse."""
     engine.query(f"DETACH DATABASE {engine.database}")
     engine.query(f"ATTACH DATABASE {engine.database}")
+
+
+def unload(engine):
+    reattach(engine)
     assert engine.value(f"SELECT count() FROM system.parts WHERE database = '{engine.database}'") == "0"
 
 
@@ -45,6 +50,20 @@ def test_a_retried_insert_is_stored_once(engine, start_node, repeats):
         unload(engine)
         reply = ask(node.url, body=f"INSERT INTO {table} VALUES (1)", **repeats)
         assert reply.status == 200 or not lists_parts(engine, table), reply
+    assert keys(engine, table) == "[1]"
+
+
+def test_it_is_unloaded_while_a_retry_is_judged(engine, start_node):
+    """Between the query of its window and that of its parts."""
+    table = engine.make("t", COLUMNS, f"{PLAIN} SETTINGS non_replicated_deduplication_window = 9")
+    proxy = Proxy(split_url(engine.server.url)[1], b"toUInt32(remove_time)", lambda: reattach(engine))
+    node = start_node(engine, "sqlite", implicit_transactions="true", clickhouse=proxy.url)
+    replies = [ask(node.url, body=f"INSERT INTO {table} VALUES (1)") for _ in range(3)]
+    assert proxy.hook is None
+    assert keys(engine, table) == "[1]"
+    assert replies[-1].status == 200 or not lists_parts(engine, table), replies
+    engine.query(f"TRUNCATE TABLE {table}")
+    ask(node.url, body=f"INSERT INTO {table} VALUES (1)").ok()
     assert keys(engine, table) == "[1]"
 
 
