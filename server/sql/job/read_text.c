@@ -55,12 +55,13 @@ static bool asks_only_for_columns(struct walk walk)
     bool may_aggregate = false; /* it then gives a row even for WHERE 0 */
     bool is_empty = false;
     do {
-        may_aggregate |= !has_from && walk_is_at(&walk, "(");
+        may_aggregate |= !has_from && walk_is_at(&walk, "( APPLY");
         if (walk.depth)
             continue;
         if (walk_is_at(&walk, "UNION EXCEPT INTERSECT TOTALS"))
             return false;
-        has_from |= walk_is_at(&walk, "FROM");
+        if (walk_is_at(&walk, "SELECT FROM")) /* either may come first */
+            has_from = walk_is_at(&walk, "FROM");
         is_empty |= is_at_digit(&walk, '0') && walk_is_behind(&walk, "LIMIT") && ends_query(walk);
         is_empty |= walk_is_at(&walk, "WHERE") && !may_aggregate && is_never(walk);
     } while (walk_next(&walk));
