@@ -115,11 +115,15 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     assert held(engine, table) == old(1, 2, 3)
 
 
-def test_a_view_that_would_read_the_deleted_rows(engine, client):
+def test_a_view_reads_no_deleted_row(engine, client):
     table, source, behind = (month(engine, name, PLAIN) for name in ("t", "source", "behind"))
     select = f"SELECT * FROM {source} WHERE day IN (SELECT day FROM {table})"
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {behind} AS {select}")
-    refused(client, reload(client, table), days.insert(source), "TARGET_HAS_VIEWS", "the DELETE", days.rows(1, 1))
+    xid, before = days.begin(client), held(engine, behind)
+    client.write(xid, f"DELETE FROM {table} WHERE day = 1").ok()
+    client.write(xid, days.insert(source), days.rows(1, 1, 2)).ok()
+    client.commit(xid).ok()
+    assert held(engine, behind) == before | {(2, 1): 3}
 
 
 def test_a_mutation_that_would_fail_is_never_queued(engine, client):
