@@ -32,6 +32,7 @@ Json = dict[str, Any]
 
 log = logging.getLogger("chxa")
 _CLASSES = {kind.code: kind for kind in Error.__subclasses__()}
+NO_TABLE = (60, 81)  # ClickHouse does not know the table, or its database
 _REDIRECTS_MAX = 5
 _WAIT_SECONDS = 5.0  # of one request; then the node answers 202, well before a client's or proxy's time-out
 _TAKEOVER_SECONDS = 30.0  # another node stands in for a dead owner; so the pauses stay short for this long
@@ -83,10 +84,10 @@ def _unknown(code: str, retryable: bool, outcome_known: bool) -> Callable[[str],
     return make
 
 
-def _lacks_table(error: Exception) -> bool:
-    """True if clickhouse-connect says that ClickHouse does not know the table, or its database."""
+def has_code(error: Exception, *codes: int) -> bool:
+    """True if clickhouse-connect reports one of these errors of ClickHouse."""
     is_clients = type(error).__module__.startswith("clickhouse_connect.")
-    return is_clients and re.search(r"\bcode:? (60|81)\b", str(error), re.IGNORECASE) is not None
+    return is_clients and any(re.search(rf"\bcode:? {code}\b", str(error), re.IGNORECASE) for code in codes)
 
 
 def _turn_in(session: object) -> contextlib.AbstractContextManager[object]:
@@ -251,7 +252,7 @@ class Node:
             try:
                 return attempt(url)
             except Exception as error:
-                if not _lacks_table(error) or url in lacking or len(lacking) == len(self.urls) - 1:
+                if not has_code(error, *NO_TABLE) or url in lacking or len(lacking) == len(self.urls) - 1:
                     raise
                 lacking.add(url)
                 raise errors.NotReady(f"{url}: {error}") from error
@@ -489,7 +490,7 @@ class Node:
         try:
             client = self._connect_once(url)
         except Exception as refusal:
-            if not _lacks_table(refusal):
+            if not has_code(refusal, *NO_TABLE):
                 raise
             client = self.connect()  # at a server that has its database
         upload = None if body is None or isinstance(body, bytes) else _watch.Upload(body)

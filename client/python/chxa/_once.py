@@ -4,7 +4,8 @@
 An id that was rolled back cannot be used again, and a node forgets ids. So each name has a sink,
 `once:NAME`, whose checkpoint says for good that the load is committed. Each run takes the sink over
 and writes all its rows into a transaction of its own: rows of two runs never mix. The meta has a
-digest of the writes, with which a later run compares its own.
+digest of the writes, with which a later run compares its own. It also says how Arrow's tables
+were sent, so that a replay can make the same bytes.
 """
 
 import hashlib
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
 
 NAME_LENGTH_MAX = 250  # leaves room for an epoch in an id
+_AS_BLOCKS = "native"
 
 
 def _sha256(digests: Iterable[str]) -> str:
@@ -42,7 +44,8 @@ class _Attempt(Transaction):
         self._shown = {} if sink == f"once:{name}" else {"name": name}  # for people, where the id differs
 
     def _meta(self) -> Any:
-        return {"sha256": _digest_of(self._writes), **self._shown}
+        encoding = {"arrow": _AS_BLOCKS} if self._converts_arrow else {}
+        return {"sha256": _digest_of(self._writes), **encoding, **self._shown}
 
 
 class _Unnamed(Transaction):
@@ -62,7 +65,8 @@ class _Replay(Transaction):
         super().__init__(node, earlier["xid"], sink, earlier["epoch"], quorum)
         self.replay = self._prepared = True
         self._compare, self._state = compare, earlier.get("state", "Committed").lower()
-        self._earlier_meta = earlier["meta"]
+        self._earlier_meta = meta = earlier["meta"]
+        self._converts_arrow = isinstance(meta, dict) and meta.get("arrow") == _AS_BLOCKS
         self._deleted = None if accept_deleted or self._state != "committed" else DeletedRows(node, self.xid)
         log.warning("an earlier run has %s %s, so this run is a replay and loads nothing", self._state, self.xid)
         self._stay_alive()  # for the receipts of workers

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Turns rows into the body of an INSERT that can be sent more than once. clickhouse-connect encodes them."""
+"""Turns rows into the body of an INSERT that can be sent more than once."""
 
 import contextlib
 import dataclasses
@@ -10,13 +10,14 @@ import io
 import re
 import tempfile
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Buffer, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import IO, TYPE_CHECKING, Any
 
 from . import errors
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
+    from clickhouse_connect.driver.insert import InsertContext
 
 Block = str | bytes | bytearray | memoryview | IO[bytes] | Iterable[bytes]
 Parameters = Mapping[str, object] | Sequence[object] | None
@@ -148,15 +149,28 @@ def parameter(name: str, value: object) -> str:
     raise errors.Misuse(f"the parameter {name} is a {type(value).__name__}: give a text, a number, a date or a UUID")
 
 
-def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
-    """Python values or a DataFrame. Asks ClickHouse for the types of the columns."""
+def _described(client: HttpClient, table: str, **options: Any) -> InsertContext:
+    """Asks ClickHouse for the types of the columns."""
     from clickhouse_connect.driver.exceptions import OperationalError
-    from clickhouse_connect.driver.transform import NativeTransform
 
     try:
-        context = client.create_insert_context(table, data=data, **options)
+        return client.create_insert_context(table, **options)
     except OperationalError as error:
         raise errors.Unreachable(f"cannot describe {table}: {error}") from error
+
+
+def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
+    """Python values or a DataFrame."""
+    from clickhouse_connect.driver import options as libraries
+    from clickhouse_connect.driver.transform import NativeTransform
+
+    context = _described(client, table, **options)
+    if library_of(data) == "pandas" and libraries.arrow:
+        from . import _pandas
+
+        _pandas.fill(context, data)
+    else:
+        context.data = data
 
     def chunks() -> Iterator[bytes]:
         context.current_row = context.current_block = 0
@@ -184,37 +198,71 @@ def arrow_table_of(df: Any) -> Any:
     import pyarrow
 
     if library == "polars":
-        table = df.rechunk().to_arrow()
-    else:
-        import pandas
+        return df.rechunk().to_arrow()
+    import pandas
 
-        if others := [str(name) for name, kind in df.dtypes.items() if not isinstance(kind, pandas.ArrowDtype)]:
-            raise errors.Misuse(f"use insert_df: these columns do not have Arrow's types: {', '.join(others)}")
-        table = pyarrow.Table.from_pandas(df, preserve_index=False)
-    # Chunks, padding and the bytes behind nulls depend on how a frame was read. In a copy, equal rows are equal bytes.
+    if others := [str(name) for name, kind in df.dtypes.items() if not isinstance(kind, pandas.ArrowDtype)]:
+        raise errors.Misuse(f"use insert_df: these columns do not have Arrow's types: {', '.join(others)}")
+    return pyarrow.Table.from_pandas(df, preserve_index=False)
+
+
+def copied(arrow_table: Any) -> Any:
+    """Chunks, padding and the bytes behind nulls depend on how a frame was read. Copies of equal rows are equal."""
+    import pyarrow
+
     try:
-        return table.take(pyarrow.array(range(table.num_rows), pyarrow.int64()))
-    except (pyarrow.ArrowNotImplementedError, pyarrow.ArrowInvalid):  # a rare type, or too large for one chunk
-        return table
+        return arrow_table.take(pyarrow.array(range(arrow_table.num_rows), pyarrow.int64()))
+    except pyarrow.ArrowNotImplementedError, pyarrow.ArrowInvalid:  # a rare type, or too large for one chunk
+        return arrow_table
 
 
-def arrow(client: HttpClient, table: str, arrow_table: Any, database: str | None) -> Rows:
+def qualified(table: str, database: str | None) -> str:
     from clickhouse_connect.driver.binding import quote_identifier
+
+    return table if "." in table else ".".join(quote_identifier(name) for name in (database, table) if name)
+
+
+def arrow_file(client: HttpClient, table: str, arrow_table: Any) -> Rows:
     from clickhouse_connect.driver.query import arrow_buffer
 
-    if "." not in table:
-        table = ".".join(quote_identifier(name) for name in (database, table) if name)
     # The metadata names the versions of libraries, which must not make equal rows differ.
     column_names, buffer = arrow_buffer(arrow_table.replace_schema_metadata(None))
     head = f"{_statement(table, column_names, 'Arrow')}\n".encode()
-    return Rows(table, column_names, None, lambda: _slices(head, buffer), client.write_compression, compress=True)
+    pieces: list[Any] = [buffer]
+    return Rows(table, column_names, None, lambda: _chunks(head, pieces), client.write_compression, compress=True)
 
 
-def _slices(head: bytes, buffer: Any) -> Iterator[bytes]:
-    view = memoryview(buffer).cast("B")
-    yield head + view[:_CHUNK_BYTES]
-    for start in range(_CHUNK_BYTES, len(view), _CHUNK_BYTES):
-        yield bytes(view[start : start + _CHUNK_BYTES])
+def arrow_blocks(client: HttpClient, table: str, arrow_table: Any, settings: dict[str, object]) -> Rows | None:
+    """None: only ClickHouse can convert these columns, or say what is wrong with them."""
+    from clickhouse_connect.driver.exceptions import InternalError, ProgrammingError
+
+    from . import _arrow
+
+    names = arrow_table.column_names
+    try:
+        kinds = _described(client, table, column_names=names, settings=settings).column_types
+    except InternalError, ProgrammingError:  # an unknown type or column
+        return None
+    if not _arrow.fits(arrow_table, kinds):
+        return None
+    head = f"{_statement(table, names, 'Native')}\n".encode()
+    encoding = client.write_compression
+    return Rows(table, names, None, lambda: _chunks(head, _arrow.blocks(arrow_table, kinds)), encoding, compress=True)
+
+
+def _chunks(head: bytes, pieces: Iterable[Buffer]) -> Iterator[bytes]:
+    """Cuts large pieces, and joins small ones."""
+    views, size = [memoryview(head)], len(head)
+    for piece in pieces:
+        whole = memoryview(piece).cast("B")
+        for start in range(0, len(whole), _CHUNK_BYTES):
+            views.append(whole[start : start + _CHUNK_BYTES])
+            size += len(views[-1])
+            if size >= _CHUNK_BYTES:
+                yield b"".join(views)
+                views, size = [], 0
+    if size:
+        yield b"".join(views)
 
 
 @contextlib.contextmanager

@@ -24,6 +24,7 @@ from ._worker import WRITE_ID_PREFIX, Worker, make_ticket
 from ._writer import EVERY_TABLE, GIVEN_ID_PREFIX, Settings, Writer
 
 _CLEANUP_SECONDS = 3  # an unprepared transaction times out anyway
+_SESSION_IS_LOCKED = 373
 _forks = 0  # of this process; each child may be a worker
 
 
@@ -84,6 +85,9 @@ class Transaction(Writer):
     a pickled transaction or its `ticket` becomes. Wait for all threads and workers before the end.
     """
 
+    # Its client may be streaming the rows that it inserts. Unlike a worker, it is no task that may run twice.
+    _codes_for_arrow_file = (*Writer._codes_for_arrow_file, _SESSION_IS_LOCKED)
+
     def __init__(self, node: Node, xid: str, sink: str, epoch: int, quorum: int) -> None:
         super().__init__(node, xid, epoch, node.held())
         self.rows: int | None = None  # as the node counted them, from the prepare or the commit on
@@ -121,6 +125,7 @@ class Transaction(Writer):
             "timeout_ms": timeout_seconds and round(1000 * timeout_seconds),
         }
         self._begun = body | {name: value for name, value in optional.items() if value}, headers
+        self._converts_arrow = not batch  # blocks could join a batch, where no repeat is recognized
         self._node.begin(self.xid, *self._begun)
         self._stay_alive()
         self._watch_queries()

@@ -19,11 +19,12 @@ if TYPE_CHECKING:
 
 WRITE_ID_PREFIX = "worker."
 _ALLOW_EMPTY = "chxa_allow_empty"  # in a ticket, beside what the session holds
-_TICKET = re.compile(r"chxa1/(write|batch|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)(?:/(\S+))?", re.ASCII)
+_TICKET = re.compile(r"chxa1/(write|batch|compare|compare-blocks|skip)/([\w.:-]+)/(\d+)/([\w.]+)(?:/(\S+))?", re.ASCII)
 
 
 def make_ticket(writer: Writer, receipts: Receipts, batch: bool) -> str:
-    mode = ("compare" if writer._compare else "skip") if writer.replay else ("batch" if batch else "write")
+    compare = "compare-blocks" if writer._converts_arrow else "compare"
+    mode = (compare if writer._compare else "skip") if writer.replay else ("batch" if batch else "write")
     more = urllib.parse.urlencode({**writer._held, _ALLOW_EMPTY: writer._allow_empty}, doseq=True)
     return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}{more and '/'}{more}"
 
@@ -42,7 +43,8 @@ class Worker(Writer):
         super().__init__(node, xid, int(epoch), held)
         self._allow_empty = allowed
         self.ticket = ticket
-        self.replay, self._compare, self._batch = mode in ("compare", "skip"), mode != "skip", mode == "batch"
+        self.replay, self._compare, self._batch = mode not in ("write", "batch"), mode != "skip", mode == "batch"
+        self._converts_arrow = mode in ("write", "compare-blocks")
         self._receipts = Receipts(node, xid, receipts_xid)
         self._pid = os.getpid()
 

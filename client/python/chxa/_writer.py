@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from . import _queries, _rows, _session, errors
 from ._error import Error
 from ._names import as_id
-from ._node import Node
+from ._node import NO_TABLE, Node, has_code
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
@@ -20,6 +20,7 @@ AllowEmpty = bool | str | Iterable[str]
 EVERY_TABLE = "*"
 GIVEN_ID_PREFIX = "id."
 _WRITE_ID_LENGTH_MAX = 200  # leaves room for a digest in a receipt
+_ACCESS_DENIED = 497
 
 
 class RowCount(int):
@@ -80,6 +81,9 @@ class Writer:
     """
 
     _may_only_delete = False
+    # After these errors of the query for its types, a table is sent as a file; the write may need fewer grants.
+    # None is a passing fault, because a task that runs twice is recognized by its bytes.
+    _codes_for_arrow_file: tuple[int, ...] = (*NO_TABLE, _ACCESS_DENIED)
 
     def __init__(self, node: Node, xid: str, epoch: int, held: _session.Held) -> None:
         self.xid = xid
@@ -87,6 +91,7 @@ class Writer:
         self._node, self._epoch = node, epoch
         self._held = held  # by the session of the transaction's client, at the begin
         self._compare = True  # a replay needs the digests of its rows
+        self._converts_arrow = False  # to Native blocks, where that is known to give the same rows
         self._lock = threading.Lock()
         self._inserted: set[str] = set()  # the tables of its inserts, even without rows
         self._filled: set[str] = set()  # those that are known to get rows
@@ -157,10 +162,7 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages a pyarrow Table."""
-        rows = _rows.arrow(self._client(), table, arrow_table, database)
-        self._inserted.add(rows.table)
-        self._write(rows, settings, write_id)
-        return RowCount(arrow_table.num_rows)
+        return self._insert_arrow(table, arrow_table, database, settings, write_id, needs_copy=False)
 
     def insert_df_arrow(
         self,
@@ -172,7 +174,41 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages a DataFrame of Polars, or one of pandas whose columns all have Arrow's types."""
-        return self.insert_arrow(table, _rows.arrow_table_of(df), database, settings, write_id=write_id)
+        arrow_table = _rows.arrow_table_of(df)
+        if any(column.num_chunks != 1 for column in arrow_table.columns):  # a frame is one block, however it was read
+            return self.insert_arrow(table, _rows.copied(arrow_table), database, settings, write_id=write_id)
+        return self._insert_arrow(table, arrow_table, database, settings, write_id, needs_copy=True)
+
+    def _insert_arrow(
+        self,
+        table: str,
+        arrow_table: Any,
+        database: str | None,
+        settings: Settings,
+        write_id: str | None,
+        *,
+        needs_copy: bool,  # if it is sent as a file
+    ) -> RowCount:
+        client, table = self._client(), _rows.qualified(table, database)
+        rows = self._arrow_blocks(table, arrow_table, settings)
+        if rows is None:
+            rows = _rows.arrow_file(client, table, _rows.copied(arrow_table) if needs_copy else arrow_table)
+        self._inserted.add(table)
+        self._write(rows, settings, write_id)
+        return RowCount(arrow_table.num_rows)
+
+    def _arrow_blocks(self, table: str, arrow_table: Any, settings: Settings) -> _rows.Rows | None:
+        """None: send an Arrow file."""
+        from . import _arrow
+
+        if not self._converts_arrow or "database" in (settings or {}) or not _arrow.may_gain(arrow_table):
+            return None
+        try:
+            return self._node.query_with(lambda client, held: _rows.arrow_blocks(client, table, arrow_table, held))
+        except Exception as error:
+            if has_code(error, *self._codes_for_arrow_file):
+                return None
+            raise
 
     def raw_insert(
         self,
