@@ -9,7 +9,6 @@ from lab import ENGINES, servers
 
 PATH = servers.ROOT / "deploy" / "docs" / "measurements.md"
 MARK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
-LOGS_MARK = re.compile(r"(<!-- logs -->\n).*?(<!-- logs end -->\n)", re.DOTALL)
 LEGEND = """The comparisons that ../measurements.md leaves out, from the same run and with its method.
 A title says whether more is better (a speed) or less (a time). The quartiles are in brackets.
 "CPU time" is what all servers used on chxa's side, as a multiple of the other side.
@@ -159,24 +158,39 @@ def pauses(figures):
     )
 
 
-def hardware_of(machines):
+def was_busy(machines):
+    return any(one["load_average"] > one["cores"] for one in machines)
+
+
+def hardware_of(machines, may_be_busy=False):
     hardware = {f"{one['cores']} cores ({one['model']}) and {one['memory_gb']} GB" for one in machines}
     if len(hardware) != 1:
         raise SystemExit(f"The page is of one machine, but the result has {hardware}")
-    if any(one["load_average"] > one["cores"] for one in machines):
+    if was_busy(machines) and not may_be_busy:
         raise SystemExit("The machine was busy with other things, so these times prove nothing")
     return hardware.pop()
 
 
-def logs(result):
-    """Has a row for each version, so it is a run of its own."""
+def by_version(result, place):
+    """A table of speeds. `place` gives a cell's table and column."""
     rows = {}
     for cell in result["cells"]:
-        name = ENGINES[cell["engine"]], "logs" if cell["case"] == "logs" else "narrow"
-        rows.setdefault(name, {})[cell["label"]] = f"{1 / cell['median']:.2f}"
-    formats = list(next(iter(rows.values())))
-    lines = ((*name, *map(row.get, formats)) for name, row in sorted(rows.items()))
-    return f"{table(('ClickHouse', 'table', *formats), *lines)}\n\nMeasured on {hardware_of(result['machines'])}."
+        name, column = place(cell)
+        rows.setdefault((ENGINES[cell["engine"]], name), {})[column] = f"{1 / cell['median']:.2f}"
+    columns = list(next(iter(rows.values())))
+    lines = ((*name, *map(row.get, columns)) for name, row in sorted(rows.items()))
+    return table(("ClickHouse", "table", *columns), *lines)
+
+
+def logs(result):
+    speeds = by_version(result, lambda cell: ("logs" if cell["case"] == "logs" else "narrow", cell["label"]))
+    return f"{speeds}\n\nMeasured on {hardware_of(result['machines'])}."
+
+
+def frames(result):
+    speeds, machines = by_version(result, lambda cell: cell["label"].split(", ")), result["machines"]
+    caveat = " The machine was busy with other work, so these figures are rough." if was_busy(machines) else ""
+    return f"{speeds}\n\nMeasured on {hardware_of(machines, may_be_busy=True)}.{caveat}"
 
 
 def machine(figures):
@@ -209,10 +223,14 @@ def write(path, result, titles):
     """Replaces the text between the page's marks, and the files in the folder measured/ beside it."""
     folder = path.parent / "measured"
     folder.mkdir(exist_ok=True)
-    if all(cell["case"].startswith("logs") for cell in result["cells"]):
-        path.write_text(LOGS_MARK.sub(lambda mark: f"{mark[1]}{logs(result)}\n{mark[2]}", path.read_text()))
-        report.write_json(folder / "logs.json", result)
-        return
+    for section in logs, frames:  # each has a row for each version, so it is a run of its own
+        name = section.__name__
+        if all(cell["case"].startswith(name) for cell in result["cells"]):
+            before, rest = path.read_text().split(f"<!-- {name} -->\n")
+            after = rest[rest.index(f"<!-- {name} end -->") :]
+            path.write_text(f"{before}<!-- {name} -->\n{section(result)}\n{after}")
+            report.write_json(folder / f"{name}.json", result)
+            return
     figures = Figures(result)
     path.write_text(MARK.sub(lambda mark: f"{mark[1]}{SECTIONS[mark[2]](figures)}\n{mark[3]}", path.read_text()))
     report.write_json(folder / "result.json", result)

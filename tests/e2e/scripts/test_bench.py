@@ -36,11 +36,12 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
-def test_page_holds_the_cost_of_large_writes(tmp_path):
+@pytest.mark.parametrize("name", ["logs", "frames"])
+def test_page_holds_the_cost_of_large_writes(tmp_path, name):
     docs = servers.ROOT / "deploy" / "docs"
     page, text = tmp_path / "measurements.md", (docs / "measurements.md").read_text()
-    page.write_text(re.sub(r"(<!-- logs -->\n).*?(<!-- logs end)", r"\1\2", text, flags=re.S))
-    command = [BENCH, "--from", docs / "measured" / "logs.json", "--page", page, "--out", tmp_path / "out"]
+    page.write_text(re.sub(rf"(<!-- {name} -->\n).*?(<!-- {name} end)", r"\1\2", text, flags=re.S))
+    command = [BENCH, "--from", docs / "measured" / f"{name}.json", "--page", page, "--out", tmp_path / "out"]
     subprocess.run(command, check=True, capture_output=True)
     assert page.read_text() == text
 
