@@ -201,7 +201,8 @@ class Writer:
         """None: send an Arrow file."""
         from . import _arrow
 
-        if not self._converts_arrow or "database" in (settings or {}) or not _arrow.may_gain(arrow_table):
+        may_mean_another_table = any(name in (settings or {}) for name in ("database", "session_id"))
+        if not self._converts_arrow or may_mean_another_table or not _arrow.may_gain(arrow_table):
             return None
         try:
             return self._node.query_with(lambda client, held: _rows.arrow_blocks(client, table, arrow_table, held))

@@ -252,6 +252,24 @@ def test_an_insert_beside_a_stream_of_the_same_client(engine, node):
     assert engine.count(table) == MANY
 
 
+@pytest.mark.slow
+def test_an_insert_that_names_another_session(engine, node):
+    other = f"{engine.database}_other"
+    engine.make("t", "id UInt32, x Float32", PLAIN)
+    engine.query(f"CREATE DATABASE {other}")
+    try:
+        engine.query(f"CREATE TABLE {other}.t (id UInt32, x Float64) {PLAIN}")
+        table = library("pyarrow").table({"id": range(MANY), "x": [0.1] * MANY})
+        get_client = library("clickhouse_connect").get_client
+        get_client(dsn=node.url, session_id=other).command(f"USE {other}")
+        (client := get_client(dsn=node.url)).command(f"USE {engine.database}")
+        with chxa.transaction(client) as txn:
+            txn.insert_arrow("t", table, settings={"session_id": other})
+        assert engine.rows(f"SELECT DISTINCT x FROM {other}.t") == [["0.1"]]
+    finally:
+        engine.query(f"DROP DATABASE {other}")
+
+
 # ---- second runs ----
 
 
