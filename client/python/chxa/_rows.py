@@ -243,6 +243,8 @@ def arrow_blocks(client: HttpClient, table: str, arrow_table: Any, settings: dic
         kinds = _described(client, table, column_names=names, settings=settings).column_types
     except InternalError, ProgrammingError:  # an unknown type or column
         return None
+    except KeyError, TypeError:  # a setting such as describe_compact_output has changed the answer's columns
+        return None
     if not _arrow.fits(arrow_table, kinds):
         return None
     head = f"{_statement(table, names, 'Native')}\n".encode()

@@ -20,6 +20,7 @@ AllowEmpty = bool | str | Iterable[str]
 EVERY_TABLE = "*"
 GIVEN_ID_PREFIX = "id."
 _WRITE_ID_LENGTH_MAX = 200  # leaves room for a digest in a receipt
+_RESULT_TOO_LARGE = 396
 _ACCESS_DENIED = 497
 
 
@@ -83,7 +84,7 @@ class Writer:
     _may_only_delete = False
     # After these errors of the query for its types, a table is sent as a file; the write may need fewer grants.
     # None is a passing fault, because a task that runs twice is recognized by its bytes.
-    _codes_for_arrow_file: tuple[int, ...] = (*NO_TABLE, _ACCESS_DENIED)
+    _codes_for_arrow_file: tuple[int, ...] = (*NO_TABLE, _RESULT_TOO_LARGE, _ACCESS_DENIED)
 
     def __init__(self, node: Node, xid: str, epoch: int, held: _session.Held) -> None:
         self.xid = xid

@@ -243,6 +243,15 @@ def test_a_user_who_may_not_see_the_types(tenants, formats):
     assert (tenants.engine.count(table), formats) == (MANY, ["Arrow"])
 
 
+@pytest.mark.parametrize("setting", ["describe_compact_output", "describe_include_subcolumns", "max_result_rows"])
+def test_a_setting_that_hides_the_types(engine, node, setting):
+    table, client = engine.make("t", f"id UInt32, word {LOW}", PLAIN), connect(node.url, engine)
+    client.set_client_setting(setting, 1)
+    with chxa.transaction(client) as txn:
+        txn.insert_arrow("t", words())
+    assert engine.count(table) == MANY
+
+
 @pytest.mark.slow
 def test_an_insert_beside_a_stream_of_the_same_client(engine, node):
     table, client = engine.make("t", f"id UInt32, word {LOW}", PLAIN), connect(node.url, engine)
