@@ -73,7 +73,7 @@ static bool pass_over(struct walk *walk, const char *end, json_t *aliases)
 /* Walks from FROM to WHERE. Returns the last name between them, or an END if there is more than a table. */
 static struct token pass_table(struct walk *walk)
 {
-    const struct token none = {TOKEN_END};
+    const struct token none = {.kind = TOKEN_END};
     if (!walk_next(walk) || !is_name(&walk->token))
         return none;
     if (walk_is_before(walk, ".")) {
@@ -138,7 +138,7 @@ bool simple_select_read(const char *text, bool (*is_column)(const void *arg, con
     json_t *aliases = mem_made(json_object());
     bool is_simple =
         walk_next(&walk) && walk_is_at(&walk, "SELECT") && pass_over(&walk, "FROM", aliases);
-    const struct token table = is_simple ? pass_table(&walk) : (struct token){TOKEN_END};
+    const struct token table = is_simple ? pass_table(&walk) : (struct token){.kind = TOKEN_END};
     size_t begin = walk.token.end;
     is_simple = table.kind != TOKEN_END && pass_condition(&walk, &table, &columns);
     size_t end = walk.token.end;
