@@ -66,3 +66,17 @@ def test_a_shard_of_that_release_names_no_claims(engine_name, store_name, start_
     reply = send(shards.nodes[0], replicated, "(1), (2)")
     assert (reply.status, b"older chxad" in reply.body) == (503, True)
     assert (shards.counts("plain_local"), shards.counts("t_local")) == ([1, 1], [0, 0])
+
+
+@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "sqlite")])
+def test_a_root_of_that_release_stores_no_repeat(engine_name, store_name, start_shards):
+    """It asks its members about a token, by a route that they no longer have."""
+    shards = start_shards()
+    root = shards.nodes[0]
+    root.stop()
+    root.__class__ = released.kind(RELEASE)
+    root.start()
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    assert [send(root, table, "(1), (2)").status for _ in range(2)] == [200, 422]
+    assert send(root, table, "(3), (4)", insert_deduplication_token="a").status == 503
+    assert shards.counts("t_local") == [1, 1]
