@@ -198,14 +198,16 @@ static void candidates_counted(void *arg, const struct ch_answer *answer)
         read_folder(arg);
 }
 
-/* Appends a condition that makes ClickHouse read the znodes whose paths begin with parent/name. */
+/* Appends a condition that makes ClickHouse read the znodes whose paths begin with parent/name.
+ * The pattern ends in "_", because one that ends in "%" may be rewritten to startsWith, which
+ * system.zookeeper does not read by. */
 static void put_prefix(struct buf *sql, const char *parent, const char *name)
 {
     char *path = mem_printf("%s/%s", parent, name);
     struct buf pattern = {0};
     for (const char *c = path; *c; c++)
         buf_printf(&pattern, *c == '_' || *c == '%' ? "\\%c" : "%c", *c);
-    buf_puts(&pattern, "%");
+    buf_puts(&pattern, "_");
     sql_put(sql, "path LIKE %q", buf_str(&pattern));
     buf_clear(&pattern);
     free(path);
@@ -213,7 +215,8 @@ static void put_prefix(struct buf *sql, const char *parent, const char *name)
 
 /* Finds out whether any of the ids exists. system.zookeeper can read single znodes only for a LIKE, each
  * of which adds to what is read. They then fail that condition, since `path` is their parent, but the
- * answer's summary counts them. The table's znode "columns" shows that this server works that way. */
+ * answer's summary counts them. The table's znode "columns" shows that this server works that way.
+ * A server that finds no path in the conditions reads all of ZooKeeper, so one is an equality. */
 static void count_candidates(struct lookup *lookup)
 {
     static const struct ch_param params[] = {{"allow_unrestricted_reads_from_keeper", "1"}};
@@ -227,6 +230,7 @@ static void count_candidates(struct lookup *lookup)
         buf_puts(&sql, " AND ");
     }
     put_prefix(&sql, lookup->replica->path, "columns");
+    sql_put(&sql, " AND path = concat(%q, '/columns')", lookup->replica->path);
     const struct ch_statement statement = {
         .sql = buf_str(&sql), .params = params, .n_params = 1, .shape = CH_ROWS("t")};
     ch_query(lookup->client, &statement, candidates_counted, lookup);

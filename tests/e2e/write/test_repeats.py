@@ -322,6 +322,21 @@ def test_a_job_with_more_claims_than_fit_into_one_change(engine, node):  # noqa:
 
 
 @pytest.mark.both_pairs
+@pytest.mark.versions(since="24.8")
+def test_a_new_insert_reads_few_znodes(engine, node):  # noqa: F811
+    """Neither the table's other ids, nor the rest of ZooKeeper."""
+    table, job = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY k"), Job(node, "http", engine.database)
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (1000)", "COMMIT")
+    engine.query(f"INSERT INTO {table} FORMAT TSV", b"".join(b"%d\n" % key for key in range(100)), settings={"async_insert": 0})
+    engine.query(f"SYSTEM SYNC REPLICA {table}")
+    reads = "SELECT value FROM system.events WHERE event = 'ZooKeeperGet'"
+    before = int(engine.value(reads))
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (1001)", "COMMIT")
+    assert int(engine.value(reads)) - before < 100
+    assert engine.count(table) == 102
+
+
+@pytest.mark.both_pairs
 def test_an_insert_with_one_equal_partition(engine, node):  # noqa: F811
     """As when a job runs again after its source has got another day. Only older servers drop the first day."""
     definition = f"{REPLICATED} PARTITION BY k"
