@@ -875,7 +875,7 @@ static void advise_branch(struct advice *advice)
     if (advice_is(advice->record, "Prepared") &&
         chxa_has_cause(advice->record, CAUSE_BEFORE_ROOT)) {
         say(advice, "Restore the root too: chxa fsck lists its folder. If no node has that folder, "
-                    "see cluster.md, \"After a restore of the store\".");
+                    "see lost-store.md, \"Transactions over several shards\".");
         say_whom(advice, ADVICE_TO_OPERATE);
     }
     say(advice, "See what the root needs:");

@@ -752,11 +752,11 @@ static void throw_away(struct prepare *prepare, char *const *roots, size_t n_roo
 /* Rows that may have been promised are not deleted. The file "syncing" fails every prepare. */
 static void leave_to_operator(struct op *op)
 {
-    log_error("hazard: cannot prepare again: see operations.md before you roll back",
+    log_error("hazard: cannot prepare again: see lost-store.md before you roll back",
               "xid=%s cause=\"%s\"", op->xid, error_message(&op->work_error));
     error_set(&op->work_error, CHXA_E_PARTS_LOST,
               "cannot prepare again: an fsync failed or was interrupted. The rows stay staged: see "
-              "operations.md before you roll back");
+              "lost-store.md before you roll back");
 }
 
 /* Returns the root's index in the list, which borrows it if it is new. */

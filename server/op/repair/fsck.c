@@ -284,11 +284,11 @@ static const char *mend_missing(const struct chxa_record *record)
     if (record->state == CHXA_COMMITTING)
         return "put it back. If it is lost for good: " READ_ON "5";
     if (chxa_record_has_cause(record, CAUSE_COMMIT_FORGOTTEN))
-        return "it may be in its table already: see operations.md, \"A transaction may have been "
+        return "it may be in its table already: see lost-store.md, \"A transaction may have been "
                "committed\"";
     if (chxa_record_has_cause(record, CAUSE_FOLDER_GONE))
-        return "put it back. If you cannot, see operations.md: \"A disk was restored\", or, after "
-               "a restore of the store, \"A transaction may have been committed\"";
+        return "put it back. If you cannot, see operations.md, \"A disk was restored\", or, after "
+               "a restore of the store, lost-store.md, \"A transaction may have been committed\"";
     if (record->state == CHXA_PREPARED) /* its client may count on the commit */
         return "put it back. If it is lost for good, the client may still roll back and write the "
                "rows again. If it commits: " READ_ON "5";

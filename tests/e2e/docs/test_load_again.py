@@ -73,7 +73,7 @@ def test_shards(start_shards):
 
 
 def test_undo(engine, ida, node, cents):
-    load, undo = examples(engine, "Undo a DELETE", "undo-overwrite.md")
+    load, undo = examples(engine, "Undo a DELETE", "overwrite.md")
     engine.make("orders_kept", COLUMNS, "ENGINE = MergeTree ORDER BY day")
     supply(engine, 10)
     assert (run_sql(node, ida, load), cents()) == ([True] * 5, [1, 10])

@@ -135,7 +135,7 @@ def test_overwrite(engine, ida, reader, orders, tmp_path):
     engine.query(f"INSERT INTO {orders} SELECT number, toDate('2026-12-24') + (number > 0), 1 FROM numbers(102)")
     (tmp_path / "orders.csv").write_text("".join(f"{n},2026-12-25,2\n" for n in range(120)))
     reader.console("overwrite.md", "Overwrite")
-    named, listing, emptying, drops, _, with_views, by_hand, _ = reader.blocks("overwrite.md", "Name the partitions")
+    named, listing, emptying, drops, _, with_views, by_hand, *_ = reader.blocks("overwrite.md", "Name the partitions")
     reader.sql(named)
     assert reader.column("cents") == ["1", "250", "990"]
     assert sorted(engine.rows(listing.rstrip(";\n"))) == [["2026-12-24", "20261224"], ["2026-12-25", "20261225"]]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the examples of operations.md, alter.md, cluster.md, copies.md, fail-over.md and keeper.md."""
+"""Runs the examples of operations.md, alter.md, cluster.md, copies.md and keeper.md."""
 
 import re
 import shutil
@@ -165,7 +165,7 @@ def test_a_machine_with_copies_is_lost(start_machines, home):
     assert other.engine.count(table) == 2
 
     (home / "payments.csv").write_text("id,cents\n3,100\n")
-    load = block("fail-over.md", "chxa load").replace("shop.payments", table)
+    load = block("copies.md", "chxa load").replace("shop.payments", table)
     load = load.replace("http://ch1:8124", lost.node.url).replace("http://ch2:8124", other.node.url)
     assert "//ch" not in load
     run(other.node, load, cwd=home)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of undo-overwrite.md."""
+"""Runs the commands of "Undo an overwrite" in overwrite.md."""
 
 import re
 
@@ -8,7 +8,7 @@ import pytest
 import servers
 from tool import Tool
 
-PAGE = servers.ROOT / "deploy" / "docs" / "undo-overwrite.md"
+PAGE = servers.ROOT / "deploy" / "docs" / "overwrite.md"
 
 
 @pytest.mark.usefixtures("only_26")
@@ -16,7 +16,8 @@ PAGE = servers.ROOT / "deploy" / "docs" / "undo-overwrite.md"
 @pytest.mark.parametrize("kept", ["ALL", "ID '20261225'"])
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedReplacingMergeTree"])
 def test_the_old_rows_come_back(engine, node, tmp_path, monkeypatch, kind, kept):
-    text = PAGE.read_text().replace("shop.", f"{engine.database}.").replace("PARTITION ALL", f"PARTITION {kept}")
+    section = PAGE.read_text().split("## Undo an overwrite")[1]
+    text = section.replace("shop.", f"{engine.database}.").replace("PARTITION ALL", f"PARTITION {kept}")
     keep, load, restore, free = re.findall(r"```\w+\n(.*?)```", text.split("## Undo a DELETE")[0], re.S)
     is_replicated = kind.startswith("Replicated")
     columns = "id UInt64, day Date, amount Decimal(18, 2), INDEX i amount TYPE minmax"
