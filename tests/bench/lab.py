@@ -29,6 +29,7 @@ class Lab:
     def __init__(self, folder):
         self.folder = folder
         self.running = {}
+        self.failures = []  # the cells that a comparison has given up, to go on with its others
         self.names = itertools.count(1)
 
     def _once(self, key, make):

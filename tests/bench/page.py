@@ -193,6 +193,25 @@ def frames(result):
     return f"{speeds}\n\nMeasured on {hardware_of(machines, may_be_busy=True)}.{caveat}"
 
 
+def public_speeds(result):
+    """Returns {(version, way): {table: speed}}."""
+    speeds = {}
+    for cell in result["cells"]:
+        if cell["case"] == "public":
+            name, way = cell["label"].split(", ")
+            speeds.setdefault((ENGINES[cell["engine"]], way), {})[name] = cell["median"]
+    return speeds
+
+
+def public_summary(result):
+    def row(speeds):
+        worst = min(speeds, key=speeds.get)
+        return str(len(speeds)), f"{statistics.median(speeds.values()):.2f}", f"{speeds[worst]:.2f} ({worst})"
+
+    rows = [(*place, *row(speeds)) for place, speeds in public_speeds(result).items()]
+    return ("ClickHouse", "way", "tables", "median", "worst"), rows
+
+
 def machine(figures):
     engines = {ENGINES[cell["engine"]] for cell in figures.cells}
     if len(engines) != 1:
