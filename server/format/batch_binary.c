@@ -182,7 +182,7 @@ static bool skip_row(struct reader *reader, const struct binary_types *types, bo
 }
 
 static bool skip_rows(const struct batch_body *body, enum row_binary kind, size_t needed,
-                      size_t *ret_header_bytes)
+                      struct batch_header *header)
 {
     struct reader reader = reader_of(body);
     struct binary_types types = {0};
@@ -192,17 +192,18 @@ static bool skip_rows(const struct batch_body *body, enum row_binary kind, size_
     else
         for (size_t i = 0; good && i < body->n_columns; i++)
             good = add_column(&types, &body->columns[i]);
-    *ret_header_bytes = body->len - left(&reader);
+    header->bytes = body->len - left(&reader);
     good = good && types.n > 0 && left(&reader) > 0;
-    while (good && left(&reader))
+    for (; good && left(&reader); header->n_rows++)
         good = skip_row(&reader, &types, kind == ROW_BINARY_DEFAULTS, needed);
     free(types.all);
     return good;
 }
 
-bool row_binary_joins(const struct batch_body *body, enum row_binary kind, size_t *ret_header_bytes)
+bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
+                      struct batch_header *header)
 {
-    return skip_rows(body, kind, SIZE_MAX, ret_header_bytes);
+    return skip_rows(body, kind, SIZE_MAX, header);
 }
 
 bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_t place)
@@ -210,7 +211,7 @@ bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_
     if (kind == ROW_BINARY_PLAIN)
         return true;
     if (kind == ROW_BINARY_DEFAULTS)
-        return skip_rows(body, kind, place, &(size_t){0});
+        return skip_rows(body, kind, place, &(struct batch_header){0});
     struct reader reader = reader_of(body);
     const char *name;
     size_t len;
@@ -301,11 +302,12 @@ size_t native_column_bytes(const char *type, size_t type_len, uint64_t n_rows, c
 }
 
 /* Skips one block, and appends its columns' names and types to `columns`. */
-static bool skip_block(struct reader *reader, struct buf *columns)
+static bool skip_block(struct reader *reader, struct buf *columns, size_t *total_rows)
 {
     uint64_t n_columns, n_rows = 0;
     bool good = take_count(reader, &n_columns) && take_count(reader, &n_rows) && n_columns > 0 &&
                 n_rows > 0;
+    *total_rows += n_rows;
     for (; good && n_columns > 0; n_columns--) {
         const unsigned char *begin = reader->at;
         const char *type;
@@ -317,19 +319,19 @@ static bool skip_block(struct reader *reader, struct buf *columns)
     return good;
 }
 
-bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1])
+bool native_joins(const struct batch_body *body, struct batch_header *header)
 {
     struct reader reader = reader_of(body);
     struct buf first = {0};
-    bool good = skip_block(&reader, &first);
+    bool good = skip_block(&reader, &first, &header->n_rows);
     while (good && left(&reader)) {
         struct buf next = {0};
-        good = skip_block(&reader, &next) && next.len == first.len &&
+        good = skip_block(&reader, &next, &header->n_rows) && next.len == first.len &&
                memcmp(next.data, first.data, first.len) == 0;
         buf_clear(&next);
     }
     if (good)
-        hash_of(first.data, first.len, ret_key);
+        hash_of(first.data, first.len, header->key);
     buf_clear(&first);
     return good;
 }
@@ -340,7 +342,7 @@ bool native_fills(const struct batch_body *body, const char *column)
     struct buf columns = {0};
     const char *name, *type;
     size_t name_len, type_len;
-    bool is_whole = skip_block(&reader, &columns), fills = false;
+    bool is_whole = skip_block(&reader, &columns, &(size_t){0}), fills = false;
     reader = reader_of(&(struct batch_body){.data = buf_str(&columns), .len = columns.len});
     while (is_whole && take_string(&reader, &name, &name_len) &&
            take_string(&reader, &type, &type_len))

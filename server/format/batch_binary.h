@@ -19,15 +19,15 @@ enum row_binary {
     ROW_BINARY_DEFAULTS, /* a byte before each value says whether it is left out */
 };
 
-/* True if the body has one or more whole rows. *ret_header_bytes: where they begin. */
+/* True if the body has one or more whole rows. Sets the header's `bytes` and `n_rows`. */
 bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
-                      size_t *ret_header_bytes);
+                      struct batch_header *header);
 /* True if each row of such a body has a value for body->columns[place]. */
 bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_t place);
 
 /* True if the body has one or more whole blocks, all with the same columns and with rows. (An
- * empty block ends the input.) ret_key: a hash of the columns' names and types. */
-bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1]);
+ * empty block ends the input.) The header's key is a hash of the columns' names and types. */
+bool native_joins(const struct batch_body *body, struct batch_header *header);
 /* True if the first block has this column, with a type that has no NULL. */
 bool native_fills(const struct batch_body *body, const char *column);
 

@@ -458,6 +458,30 @@ static bool text_joins(const struct batch_body *body, struct format format,
            (!memchr(body->data, '\'', body->len) || values_stay(body, at, '\''));
 }
 
+/* Counts the rows from `at` on, in a body that text_joins has accepted. */
+static size_t count_rows(const struct batch_body *body, enum shape shape, size_t at)
+{
+    const char *data = body->data;
+    size_t n = 0;
+    while (at < body->len) {
+        size_t line = is_json(shape) ? 0 : first_line(data + at, body->len - at);
+        if (is_json(shape)) {
+            bool is_row = data[at] == '{' || data[at] == '[';
+            at = is_row ? json_end(data, body->len, at) : at + 1;
+            n += is_row;
+        } else if (memchr(data + at, shape == SHAPE_CSV ? '"' : '\\', line)) {
+            do
+                at = read_field(body, at, shape == SHAPE_CSV ? '"' : '\0', NULL);
+            while (at < body->len && data[at++] != '\n');
+            n++;
+        } else {
+            at += line + 1;
+            n++;
+        }
+    }
+    return n;
+}
+
 static enum row_binary row_binary_of(struct format format)
 {
     static const enum row_binary kinds[] = {ROW_BINARY_PLAIN, ROW_BINARY_NAMES,
@@ -473,11 +497,11 @@ bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_he
     if (body->len == 0 || !find_format(body->format, &format))
         return false;
     if (format.shape == SHAPE_BLOCKS)
-        return native_joins(body, ret_header->key);
+        return native_joins(body, ret_header);
     if (format.shape == SHAPE_BYTES || format.shape == SHAPE_DEFAULTS)
-        joins = row_binary_joins(body, row_binary_of(format), &ret_header->bytes);
-    else
-        joins = text_joins(body, format, &ret_header->bytes);
+        joins = row_binary_joins(body, row_binary_of(format), ret_header);
+    else if ((joins = text_joins(body, format, &ret_header->bytes)))
+        ret_header->n_rows = count_rows(body, format.shape, ret_header->bytes);
     if (is_json(format.shape))
         ret_header->gap = json_gap;
     if (joins && ret_header->bytes)

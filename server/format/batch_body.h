@@ -42,6 +42,7 @@ struct batch_header {
     size_t bytes;                 /* to leave out at the start of every body but the first */
     const char *gap;              /* to put there instead, or NULL */
     char key[HASH_HEX_BYTES + 1]; /* only bodies with the same key can be joined */
+    size_t n_rows;
 };
 
 /* True if this complete body can be joined. A body without rows cannot. */

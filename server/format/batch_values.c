@@ -257,20 +257,19 @@ static bool take_row(struct reader *reader, const struct values_type *types, siz
     return take(reader, ')');
 }
 
-bool values_join(const struct values_type *types, size_t n, const char *data, size_t len)
+size_t values_join(const struct values_type *types, size_t n, const char *data, size_t len)
 {
     struct reader reader = {data, data + len};
     if (n == 0 || len == 0)
-        return false;
+        return 0;
     skip_blanks(&reader);
-    do {
-        if (!take_row(&reader, types, n))
-            return false;
+    for (size_t n_rows = 1; take_row(&reader, types, n); n_rows++) {
         skip_blanks(&reader);
         if (reader.at == reader.end)
-            return true;
+            return n_rows;
         /* The comma between rows is optional, so joined bodies need none. */
         take(&reader, ',');
         skip_blanks(&reader);
-    } while (true);
+    }
+    return 0;
 }

@@ -39,7 +39,7 @@ struct values_type {
 /* type: as in system.columns, not NUL-terminated. */
 struct values_type values_type_of(const char *type, size_t len);
 
-/* True if the body consists of whole rows, each with n plain literals. */
-bool values_join(const struct values_type *types, size_t n, const char *data, size_t len);
+/* Counts the rows if the body consists of whole ones, each with n plain literals. Else returns 0. */
+size_t values_join(const struct values_type *types, size_t n, const char *data, size_t len);
 
 #endif

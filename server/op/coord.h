@@ -83,6 +83,7 @@ struct coord_reply {
     const struct chxa_write *write;   /* a successful write; NULL if it was batched */
     const char *batched; /* write_id of a batched write, which the prepare stages at the latest */
     uint64_t body_bytes; /* size of that batched write */
+    uint64_t rows;       /* its rows, if it has joined unasked; else 0 */
     const char *not_batched; /* with `batch`: why a write ran by itself; else NULL */
     bool replay;             /* an earlier request already did the work */
     bool pending;            /* still running after wait_ms: ask again */

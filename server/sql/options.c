@@ -186,6 +186,11 @@ const struct option_row *txn_options_lacking(struct txn_options asked,
     return NULL;
 }
 
+bool txn_options_forbid_batch(struct txn_options options)
+{
+    return differs(&options, &option_rows[OPTION_batch], 1);
+}
+
 bool txn_options_ask(struct txn_options options)
 {
     static const struct chxa_record plain;

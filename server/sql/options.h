@@ -67,6 +67,8 @@ uint64_t txn_options_get(const struct txn_options *options, const struct option_
 /* Returns an option that asks for more than the record has, or NULL. */
 const struct option_row *txn_options_lacking(struct txn_options asked,
                                              const struct chxa_record *record);
+/* True if a client has given batch the value 0. */
+bool txn_options_forbid_batch(struct txn_options options);
 /* True if they ask for something that only a transaction of chxad can give. */
 bool txn_options_ask(struct txn_options options);
 

@@ -130,11 +130,12 @@ bool view_text_has_name(const char *text, const char *name)
 static bool is_unsteady(const char *function)
 {
     static const char *const prefixes[] = {
-        "rand",       "generate",   "now",     "today",        "yesterday",
-        "utc",        "current",    "uptime",  "running",      "rowNumber",
-        "block",      "dict",       "joinGet", "initialQuery", "queryID",
-        "query_id",   "queryStart", "fuzz",    "arrayShuffle", "arrayPartialShuffle",
-        "arrayRandom"};
+        "rand",        "generate",   "now",       "today",          "yesterday",
+        "utc",         "current",    "uptime",    "running",        "rowNumber",
+        "block",       "dict",       "joinGet",   "initialQuery",   "queryID",
+        "query_id",    "queryStart", "fuzz",      "arrayShuffle",   "arrayPartialShuffle",
+        "arrayRandom", "curdate",    "localtime", "dateTimeToUUID", "uuid(",
+        "file"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
             return true;

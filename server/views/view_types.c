@@ -84,6 +84,7 @@ static void described(void *arg, const struct ch_answer *answer)
 {
     struct types_load *load = arg;
     struct view *view = &load->graph->views[load->at++];
+    json_decref(view->types);
     view->types = answer->code ? NULL : json_object();
     for (size_t i = 0; view->types && i < json_array_size(answer->rows); i++) {
         const json_t *row = json_array_get(answer->rows, i);

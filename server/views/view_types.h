@@ -11,7 +11,7 @@
 
 #include "views/view_graph.h"
 
-/* Fills in the `types` of a graph that is not shared yet, and holds it meanwhile. A view whose query
+/* Fills in the `types` of a graph that only one transaction has, and holds it meanwhile. A view whose query
  * fails keeps none, so `done` never gets an error. False: there is nothing to ask, and no callback.
  * for_groups: also for the views with aggregates. for_clocks: also for the views of clock_keys_need_types. */
 bool view_types_load(struct ch_client *client, struct view_graph *graph, bool for_groups,

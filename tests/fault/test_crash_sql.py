@@ -122,7 +122,7 @@ def test_sample(life, engine):
 @pytest.mark.own_account
 def test_sample_of_a_job(life, engine):
     """Only a job's writes have these steps."""
-    other, dropped = (engine.make(name, COLUMNS, DEFINITION) for name in ("other", "dropped"))
+    other, dropped, joined = (engine.make(name, COLUMNS, DEFINITION) for name in ("other", "dropped", "joined"))
     for step in ["", *(name for name in steps_in_code("FOR_SQL") if name.startswith("write."))]:
         script = Script(life, engine, False, life.buried)
         engine.query(f"ALTER TABLE {script.table} MODIFY SETTING non_replicated_deduplication_window = 9")
@@ -131,6 +131,7 @@ def test_sample_of_a_job(life, engine):
             f"ALTER TABLE {dropped} DROP PARTITION tuple()",
             *[f"INSERT INTO {script.table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"] * 2,
             f"DELETE FROM {other} WHERE 1 IN (SELECT dummy FROM system.{{one:Identifier}})",
+            *(insert(joined, key) for key in range(4)),
         ]
         life.arm(step and f"{step}:before")
         assert script.run() == (not step), step

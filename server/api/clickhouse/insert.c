@@ -252,6 +252,8 @@ void proxy_written(void *arg, const struct coord_reply *reply)
     else if (is_unproven_retry(proxy, reply))
         api_answer_error(proxy->call, CHXA_E_WRITE_ID_REUSED, QUERY_ID_PROVES_NOTHING,
                          proxy->write_id, "is part of this transaction");
+    else if (reply->rows)
+        proxy_answer_rows(proxy, reply->replay, reply->rows, reply->body_bytes);
     else if (reply->batched) /* the row and byte counts are not known yet */
         proxy_answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
     else

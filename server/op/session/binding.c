@@ -287,7 +287,7 @@ void sql_turn_abort(struct sql_turn *turn)
 bool sql_turn_batches(const struct sql_turn *turn)
 {
     const struct txn *txn = turn->binding ? binding_txn(turn->coord, turn->binding) : NULL;
-    return txn && txn->record.batch;
+    return txn && txn->record.batch && !txn->joining.is_on;
 }
 
 void sql_turn_end_batches(const struct sql_turn *turn)

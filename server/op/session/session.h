@@ -84,7 +84,7 @@ typedef void sql_cb(void *arg, const struct sql_reply *reply);
 /* Runs a statement by the rules of its session. Returns true, without calling done, for a read that
  * may pass. The request is copied. */
 bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg);
-/* True if the session's transaction is open, and batches its writes. */
+/* True if the session's transaction is open, and was begun with `batch`. */
 bool sql_turn_batches(const struct sql_turn *turn);
 /* Lets ClickHouse finish those batches now, because a commit is about to follow. */
 void sql_turn_end_batches(const struct sql_turn *turn);

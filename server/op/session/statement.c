@@ -549,8 +549,12 @@ static void begun(void *arg, const struct coord_reply *reply)
         binding->n_writes = 0;
         binding->owes_overwrite = statement->request.overwrites;
         binding->has_unnamed = binding->has_moved = false;
+        struct txn *txn = txn_ensure(statement->op.coord, statement->xid);
         if (statement->earlier_ms)
-            txn_ensure(statement->op.coord, statement->xid)->rerun_ms = binding->created_ms;
+            txn->rerun_ms = binding->created_ms;
+        txn->joining.is_on = !txn->record.batch &&
+                             !txn_options_forbid_batch(statement->request.statement.options) &&
+                             !txn_options_forbid_batch(statement->request.options);
     }
     conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
 }

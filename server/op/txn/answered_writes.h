@@ -19,6 +19,7 @@ struct batch_known {
     char query_hash[CHXA_HASH_HEX_BYTES + 1];
     char body_hash[CHXA_HASH_HEX_BYTES + 1];
     uint64_t body_bytes;
+    uint64_t rows; /* of one that has joined unasked; else 0 */
 };
 const struct batch_known *batch_find(const struct txn *txn, const char *write_id);
 /* Adds a copy to the index, unless the write_id is already there. */

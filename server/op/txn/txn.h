@@ -23,6 +23,19 @@
 /* The id of the doctor's self-test is this, and the node's name. */
 #define TXN_SELF_TEST_PREFIX "chxa-self-test:"
 
+/* See op/write/job/write_join.c. Both are about the INSERTs of the transaction's session. */
+struct txn_joining {
+    bool is_on; /* its BEGIN had no chxa_batch */
+    uint64_t n_inserts;
+    enum { QUOTA_UNKNOWN, QUOTA_NONE, QUOTA_MAY_APPLY } quota;
+};
+struct target_joining {
+    uint64_t n_inserts, n_joined;
+    bool has_types;   /* its views' have been asked for */
+    bool is_probed;   /* the store was asked for the claims of its first INSERTs */
+    bool is_repeated; /* … and has one */
+};
+
 /* A target as last seen by this transaction in this process. */
 struct txn_target {
     TAILQ_ENTRY(txn_target) link;
@@ -35,6 +48,7 @@ struct txn_target {
     size_t fullest;   /* with `batch`: the most parts that its writes have put into one partition */
     char *quorum_key; /* describes the last write that asked ClickHouse for them; or NULL */
     bool has_guests;  /* its batches may have rows of users whose grants are checked on shards */
+    struct target_joining joining;
 };
 
 struct txn {
@@ -88,7 +102,9 @@ struct txn {
     char *noted;
     bool announcing; /* the first write is creating the journal and setting has_writes */
     bool fenced;     /* Initialized, and its sink has a newer epoch */
-    char *lost;      /* why acknowledged writes were lost, or NULL */
+    /* Why acknowledged writes were lost, or NULL. Lines after the first may quote rows. */
+    char *lost;
+    struct txn_joining joining;
     /* The encoded writes, for the change that ends Initialized. Only txn->op and its worker threads
      * use them. */
     char *encoded;

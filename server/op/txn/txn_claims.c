@@ -145,6 +145,9 @@ char *txn_claims_encode(const struct txn *txn)
     for (size_t i = 0; i < record->n_writes; i++)
         if (record->writes[i].merged)
             json_object_set_new(merged, record->writes[i].write_id, json_true());
+    json_t *has_joined = NULL;
+    for (size_t i = 0; i < claims.n; i++)
+        has_joined = claims.items[i].is_joined ? json_true() : has_joined;
     for (const struct claim *claim = claims.items; claim < claims.items + claims.n; claim++) {
         char xid[CLAIM_XID_BYTES];
         json_t *stale = json_object_get(txn->stale_claims, claim_xid(claim, xid));
@@ -152,9 +155,9 @@ char *txn_claims_encode(const struct txn *txn)
             continue;
         /* Of two equal writes, either one may be the last whose rows are left. */
         bool is_mixed = json_object_get(merged, claim->write_id) || json_object_get(changes, xid);
-        json_t *meta =
-            json_pack("{s:s, s:I, s:o*}", "xid", record->xid, "created_ms",
-                      (json_int_t)record->created_ms, "is_mixed", is_mixed ? json_true() : NULL);
+        json_t *meta = json_pack("{s:s, s:I, s:o*, s:o*}", "xid", record->xid, "created_ms",
+                                 (json_int_t)record->created_ms, "is_mixed",
+                                 is_mixed ? json_true() : NULL, "has_joined", has_joined);
         claim_put_meta(claim, meta);
         json_object_set_new(changes, xid,
                             json_pack("{s:o, s:O*}", "meta", meta, "replaces", stale));

@@ -14,9 +14,16 @@
 #include "op/write/write_state.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* An INSERT that has joined unasked. */
+struct joined {
+    uint64_t number;
+    size_t n_rows;
+};
 
 struct batch {
     TAILQ_ENTRY(batch) link;   /* in txn->write->batches */
@@ -35,6 +42,8 @@ struct batch {
     bool ending;                /* closed to new writes; the INSERT ends when the queue is empty */
     bool ended;                 /* the INSERT's body is complete */
     size_t n_taken;
+    struct joined *joined; /* one for each of them; or NULL */
+    struct claims claims;
     uint64_t opened_ms, used_ms;
     TAILQ_HEAD(batch_items, batch_item) queue;
 };
@@ -61,6 +70,8 @@ static void batch_free(struct batch *batch)
     free(batch->writer);
     view_graph_release(batch->graph);
     json_decref(batch->sent);
+    free(batch->joined);
+    claims_clear(&batch->claims);
     free(batch);
 }
 
@@ -70,6 +81,12 @@ static void feed(struct batch *batch)
     struct batch_item *item;
     while (batch->wants && !batch->ended && (item = TAILQ_FIRST(&batch->queue)) != NULL) {
         TAILQ_REMOVE(&batch->queue, item, link);
+        if (item->number) {
+            batch->joined = mem_grow(batch->joined, batch->n_taken, sizeof *batch->joined);
+            batch->joined[batch->n_taken] = (struct joined){item->number, item->header.n_rows};
+        }
+        if (item->claim)
+            claims_add(&batch->claims, item->claim);
         size_t skipped = batch->n_taken++ ? item->header.bytes : 0;
         if (batch->n_taken > 1 && item->header.gap)
             coord_write_data(batch->insert, item->header.gap, strlen(item->header.gap));
@@ -80,6 +97,7 @@ static void feed(struct batch *batch)
     if (batch->ending && batch->wants && !batch->ended && TAILQ_EMPTY(&batch->queue)) {
         batch->ended = true;
         write_note_batch(batch->insert, batch->n_taken, batch->partitions_max, batch->sent);
+        write_repeat_store(batch->insert, &batch->claims);
         coord_write_end(batch->insert);
     }
 }
@@ -129,6 +147,32 @@ static void fail_queue(struct batch *batch, int code, const struct error *error)
     }
 }
 
+/* Returns the text for txn->lost. It names the INSERT and the row, if ClickHouse names a row. */
+static char *blame_joined(const struct batch *batch, const char *message)
+{
+    static const char mark[] = "(at row ";
+    const struct joined *first = batch->joined, *last = first + batch->n_taken - 1, *bad = first;
+    const char *named = strstr(message, mark);
+    size_t row = named ? strtoull(named + strlen(mark), NULL, 10) : 0;
+    for (; bad <= last && row > bad->n_rows; bad++)
+        row -= bad->n_rows;
+    struct buf text = {0};
+    if (row && bad <= last)
+        buf_printf(&text, "row %zu of INSERT %" PRIu64, row, bad->number);
+    else if (first == last)
+        buf_printf(&text, "INSERT %" PRIu64, first->number);
+    else
+        buf_printf(&text, "one of the INSERTs %" PRIu64 " to %" PRIu64, first->number,
+                   last->number);
+    buf_printf(
+        &text,
+        " of this transaction, into %s.%s, has failed after its response, because chxad joins "
+        "small INSERTs. Roll back. To get each error at once, begin with chxa_batch = 0.\n"
+        "ClickHouse counts rows from INSERT %" PRIu64 " on: %s",
+        batch->graph->tables[0].database, batch->graph->tables[0].table, first->number, message);
+    return buf_take(&text);
+}
+
 /* If the failed INSERT had acknowledged writes, the transaction becomes rollback-only. Otherwise
  * only the queued writes fail. */
 static void insert_failed(struct batch *batch, const struct coord_reply *reply)
@@ -136,10 +180,13 @@ static void insert_failed(struct batch *batch, const struct coord_reply *reply)
     struct txn *txn = batch->txn;
     struct error lost = {0};
     if (batch->n_taken && txn->lost == NULL) {
-        txn->lost = mem_printf("the INSERT of a batch into %s.%s failed after its %zu writes were "
-                               "answered: roll back and write the rows again. %s",
-                               batch->graph->tables[0].database, batch->graph->tables[0].table,
-                               batch->n_taken, error_message(reply->error));
+        txn->lost =
+            batch->joined
+                ? blame_joined(batch, error_message(reply->error))
+                : mem_printf("the INSERT of a batch into %s.%s failed after its %zu writes were "
+                             "answered: roll back and write the rows again. %s",
+                             batch->graph->tables[0].database, batch->graph->tables[0].table,
+                             batch->n_taken, error_message(reply->error));
         if (txn->op == NULL || prepare_runs(txn)) /* a rollback cancels it on purpose */
             log_warn("the INSERT of batched writes failed", "xid=%s writes=%zu code=%s",
                      txn_xid(txn), batch->n_taken, chxa_error_name(reply->code));
@@ -379,6 +426,10 @@ void batch_begin(struct txn *txn)
     assert(TAILQ_EMPTY(&txn->write->batches));
     answered_writes_clear(txn);
     txn->begun_ms = txn->record.created_ms;
+    txn->joining = (struct txn_joining){};
+    struct txn_target *target;
+    TAILQ_FOREACH (target, &txn->targets, link)
+        target->joining = (struct target_joining){};
 }
 
 void batch_clear(struct txn *txn)

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Batching: in a transaction begun with `batch`, small writes share one INSERT. Each write is
- * acknowledged once the INSERT's upload has its body. Private to server/op.
+ * acknowledged once the INSERT's upload has its body. A long job in SQL turns `batch` on by itself
+ * (job/write_join.c). Private to server/op.
  *
  * The INSERT is an ordinary write (write.c). It ends when it is idle or too old, when another batch
  * needs its slot, before a write that cannot join it, and before a prepare.
  *
  * Acknowledged rows can be lost until the INSERT is recorded. So the transaction is rollback-only
- *   - in any process but the one that began it (txn->begun_ms). The record says `batch` from the
- *     start, so no crash can hide an acknowledged write;
+ *   - in any process but the one that began it (txn->begun_ms). The record says `batch` before
+ *     the first such write, so no crash can hide an acknowledged write;
  *   - after an INSERT with acknowledged writes has failed (txn->lost).
  * batch_check tests both. It runs for every write, and before and after the drain of a prepare,
  * which is the only way to Prepared and Committing.
@@ -25,6 +26,7 @@
 #ifndef CHXA_OP_BATCH_H
 #define CHXA_OP_BATCH_H
 
+#include "op/txn/claim.h"
 #include "op/txn/txn.h"
 #include "op/write/batch_rules.h"
 
@@ -37,6 +39,8 @@ struct batch_item {
     struct batch_header header;
     uint64_t partitions_max; /* from batch_rules_check */
     json_t *sent;            /* the clock_defaults that batch_rules_check_body has found in it */
+    uint64_t number; /* of an INSERT that joins unasked, in its session's transaction; else 0 */
+    const struct claim *claim; /* of its body, for the batch to make; or NULL */
     /* Code 0: an INSERT has the body. May be called before batch_put returns. */
     void (*taken)(struct batch_item *item, int code, const struct error *error);
 };

@@ -216,20 +216,27 @@ static bool setting_joins(const struct write_insert *insert, const struct config
            limit_joins(insert, config, name, value) && !cuts_views(graph, name, value);
 }
 
-/* Returns the name of a setting that prevents batching, or NULL. */
+static bool shows_defaults(const struct write_insert *, const struct config *, const char *name,
+                           const char *value)
+{
+    return !batch_setting_hides_defaults(name, value);
+}
+
+/* Returns the name of a setting that fails the test, or NULL. */
 static const char *find_setting(const struct write_insert *insert,
-                                const struct caller_profile *profile, const struct config *config)
+                                const struct caller_profile *profile, const struct config *config,
+                                typeof(setting_joins) *passes)
 {
     const struct insert_head *head = insert->head;
     for (size_t i = 0; i < head->n_settings; i++)
-        if (!setting_joins(insert, config, head->settings[i].name, head->settings[i].value))
+        if (!passes(insert, config, head->settings[i].name, head->settings[i].value))
             return head->settings[i].name;
     for (size_t i = 0; i < insert->n_settings; i++)
-        if (!setting_joins(insert, config, insert->settings[i].name, insert->settings[i].value))
+        if (!passes(insert, config, insert->settings[i].name, insert->settings[i].value))
             return insert->settings[i].name;
     for (size_t i = 0; i < profile->settings.n; i++)
-        if (!setting_joins(insert, config, profile->settings.items[i].name,
-                           profile->settings.items[i].value))
+        if (!passes(insert, config, profile->settings.items[i].name,
+                    profile->settings.items[i].value))
             return profile->settings.items[i].name;
     return NULL;
 }
@@ -262,7 +269,7 @@ char *batch_rules_check(const struct write_insert *insert, const struct caller_p
     bool is_tight = most && (most < PARTITIONS_USUAL || !profile->may_lift_partitions ||
                              insert_head_setting(head, BATCH_PARTITIONS_SETTING));
     const char *setting =
-        is_tight ? BATCH_PARTITIONS_SETTING : find_setting(insert, profile, config);
+        is_tight ? BATCH_PARTITIONS_SETTING : find_setting(insert, profile, config, setting_joins);
     if (setting)
         return mem_printf("the setting %.100s would act differently on a batch", setting);
     if (insert->graph->clock_defaults == NULL)
@@ -271,18 +278,79 @@ char *batch_rules_check(const struct write_insert *insert, const struct caller_p
     return check_blocks(insert->graph);
 }
 
+/* ---- batches that nobody has asked for ---- */
+
+static bool is_steady(const char *text)
+{
+    /* Newer servers also take these without brackets. */
+    static const char *const bare[] = {"current_timestamp", "current_date", "localtime"};
+    for (size_t i = 0; i < sizeof bare / sizeof *bare; i++)
+        if (strcasestr(text, bare[i]))
+            return false;
+    return view_text_is_steady(text, &(bool){false});
+}
+
+/* sent: NULL for the table of a view. */
+static const char *table_obstacle(const struct ch_table *table, json_t *sent)
+{
+    if (table->route)
+        return "is a Distributed table";
+    if (table->column_list == NULL || strstr(table->column_list, "CONSTRAINT "))
+        return "may have a constraint";
+    bool sums = strstr(table->engine, "Summing") || strstr(table->engine, "Graphite");
+    structure_foreach (table->structure, column) {
+        if (strstr(column->type, "Float") && (sums || strstr(column->type, "AggregateFunction(")))
+            return "may add up floats, whose rounding depends on the batch";
+        if (chxa_has_prefix(column->rule, "ALIAS") || is_steady(column->rule))
+            continue;
+        if (sent == NULL || !chxa_has_prefix(column->rule, "DEFAULT"))
+            return "has a column with a function such as now()";
+        if (json_object_get(sent, column->name) == NULL)
+            json_object_set_new(sent, column->name, json_false());
+    }
+    return NULL;
+}
+
+static const char *unasked_view_obstacle(const struct view *view)
+{
+    for (size_t i = 0; i < view->reads.n; i++)
+        if (!view->reads.items[i].is_source && !view->reads.items[i].is_missing)
+            return "reads other rows, which may change meanwhile";
+    return is_steady(view->definition + view->select) && is_steady(view->reached)
+               ? NULL
+               : "has a function such as now()";
+}
+
+char *batch_rules_check_unasked(const struct write_insert *insert,
+                                const struct caller_profile *profile, json_t *sent)
+{
+    const struct view_graph *graph = insert->graph;
+    const char *why;
+    if (graph->n_lookups)
+        return mem_strdup("a default reads other rows, which may change meanwhile");
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if ((why = table_obstacle(&graph->tables[i], i ? NULL : sent)))
+            return mem_printf("%.100s.%.100s %s", graph->tables[i].database, graph->tables[i].table,
+                              why);
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
+        if ((why = unasked_view_obstacle(view)))
+            return mem_printf("the view %.100s.%.100s %s", view->database, view->name, why);
+    why = json_object_size(sent) ? find_setting(insert, profile, NULL, shows_defaults) : NULL;
+    return why ? mem_printf("the setting %.100s may let a default such as now() run", why) : NULL;
+}
+
 /* ---- bodies ---- */
 
-/* Checks each value against its column's type. */
-static bool rows_join(const struct batch_body *body)
+/* Checks each value against its column's type. Returns as values_join does. */
+static size_t rows_join(const struct batch_body *body)
 {
     struct values_type *types = mem_array(body->n_columns, sizeof *types);
     for (size_t i = 0; i < body->n_columns; i++)
         if (body->columns[i].type)
             types[i] = values_type_of(body->columns[i].type, body->columns[i].type_len);
-    bool joins = body->n_columns && values_join(types, body->n_columns, body->data, body->len);
+    size_t n_rows = values_join(types, body->n_columns, body->data, body->len);
     free(types);
-    return joins;
+    return n_rows;
 }
 
 /* True if defaults get the same values in a batch. If one row of a block leaves out a column,
@@ -311,18 +379,21 @@ static char *check_rows(const struct batch_body *body, json_t *clock_defaults,
 {
     *ret_header = (struct batch_header){0};
     if (strcmp(body->format, "Values") == 0) {
-        if (!rows_join(body))
+        if ((ret_header->n_rows = rows_join(body)) == 0)
             return mem_strdup("its VALUES have more than plain literals of simple types");
     } else if (!batch_body_joins(body, ret_header)) {
         return mem_strdup("its body has no rows, or might be read differently next to another one");
     }
     const char *name;
-    json_t *unused;
-    json_object_foreach (clock_defaults, name, unused)
+    json_t *is_key;
+    json_object_foreach (clock_defaults, name, is_key)
         if (!batch_body_fills(body, ret_header, name))
-            return mem_printf("a row may get the current time in the column %.100s, which merges "
-                              "compare",
-                              name);
+            return json_is_false(is_key)
+                       ? mem_printf("a row may get a default such as now() in the column %.100s",
+                                    name)
+                       : mem_printf("a row may get the current time in the column %.100s, which "
+                                    "merges compare",
+                                    name);
     return NULL;
 }
 

@@ -23,6 +23,11 @@
 char *batch_rules_check(const struct write_insert *insert, const struct caller_profile *profile,
                         const struct config *config, uint64_t *ret_partitions_max);
 
+/* Checks what a batch needs besides if nobody has asked for it: it must not matter that the defaults and views
+ * run later, and for more rows at once. Adds the columns that each row must have to the object `sent`. */
+char *batch_rules_check_unasked(const struct write_insert *insert,
+                                const struct caller_profile *profile, json_t *sent);
+
 /* Checks that the complete body of such a write can be joined. clock_defaults: the columns that each
  * row must have (views/clock_keys.h). */
 char *batch_rules_check_body(const struct write_insert *insert, const struct ch_caps *caps,

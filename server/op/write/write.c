@@ -108,6 +108,14 @@ static const struct op_step write_steps[] = {
     {"shards", write_shards, STEP_LEADS, FOR_SHARDS},
     /* with `batch`: join a small write with others */
     {"batch", write_batch, STEP_LEADS, FOR_SOME},
+    /* to join unasked, on the native port: check that the user has no quota */
+    {"quota", write_quota, STEP_LEADS | STEP_READS, FOR_SQL},
+    /* find out whether its table would drop a repeat */
+    {"repeats", write_join_scope, STEP_LEADS | STEP_CACHED, FOR_SQL},
+    /* the first such write: set `batch` in the store */
+    {"joining", write_note_joining, STEP_SENDS, FOR_SQL},
+    /* join, unless it may be a repeat */
+    {"join", write_join, STEP_LEADS | STEP_READS, FOR_SQL},
     /* a DELETE: check the caller, and freeze the condition */
     {"freeze", write_freeze, STEP_LEADS, FOR_DELETE},
     /* lock a disk that gets its first rows; first write: create the transaction's journal */
@@ -408,6 +416,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
     if (known) {
         reply->batched = known->write_id;
         reply->body_bytes = known->body_bytes;
+        reply->rows = known->rows;
     }
 }
 
@@ -442,6 +451,7 @@ static void write_finished(struct op *op, int code)
                 if (changes_table(&write->views[i - 1]))
                     txn_add_write(txn, &write->views[i - 1]);
         }
+        write_join_count(write);
         write_repeat_remember(write);
         reply_what(write, &shown, &reply);
     }
@@ -491,6 +501,7 @@ static void write_release(struct op *op)
     hash_free(write->as_sent);
     free(write->input.columns);
     write_repeat_clear(&write->repeat);
+    json_decref(write->join.sent);
     json_decref(write->sight);
     free(write->drops);
     free(write->partition);

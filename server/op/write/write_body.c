@@ -228,6 +228,10 @@ static void batch_taken(struct batch_item *item, int code, const struct error *e
         return;
     }
     write->batched = true;
+    if (item->number) {
+        known.rows = item->header.n_rows;
+        known.body_bytes = item->len;
+    }
     memcpy(known.query_hash, write->write.query_hash, sizeof known.query_hash);
     hash_final(write->hash, known.body_hash);
     write->hash = NULL;
@@ -278,6 +282,14 @@ void write_batch(struct op *op)
         return;
     if (write->may_batch)
         write_keep_apart(write, check_collected(write));
+    if (write->may_batch && write->join.is_due)
+        op_next(op);
+    else
+        write_batch_or_not(write);
+}
+
+void write_batch_or_not(struct coord_write *write)
+{
     if (write->may_batch) {
         const struct write_insert insert = insert_for_batch(write);
         struct coord_write_params params = {
@@ -294,7 +306,7 @@ void write_batch(struct op *op)
         write->item.graph = write->graph;
         write->item.sent = clock_defaults_of(write);
         write->item.taken = batch_taken;
-        batch_put(op->txn, &params, &write->item);
+        batch_put(write->op.txn, &params, &write->item);
     } else {
         batch_not(write);
     }

@@ -100,6 +100,7 @@ static void use_target(struct coord_write *write)
     struct op *op = &write->op;
     const struct ch_table *table = &write->seen->tables[0];
     bool feeds = table->n_views && !write->skip_views;
+    write_join_plan(write);
     if (!feeds && strcmp(table->engine, TABLE_ALIAS) == 0) {
         follow_alias(write, table);
         return;
@@ -341,7 +342,8 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
 static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct coord_write *write = arg;
-    bool may_batch = write->op.txn->record.batch || write->share.may_merge;
+    bool may_batch = write->op.txn->record.batch || write->join.is_due || write->share.may_merge;
+    write->target->joining.has_types = may_batch;
     bool for_groups = may_batch || write->share.hop;
     if (code || !view_types_load(write->op.coord->client, graph, for_groups, may_batch,
                                  graph_loaded, write))
@@ -352,7 +354,9 @@ void write_views(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct coord *coord = op->coord;
-    if (write->seen->n_views)
+    if (write->seen->n_views && write->join.is_due && !write->target->joining.has_types)
+        views_found(write, 0, NULL, write->seen);
+    else if (write->seen->n_views)
         use_graph(write, write->seen);
     else
         view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
@@ -537,7 +541,8 @@ static char *check_batching(struct coord_write *write, const struct caller_profi
             "its statement must run with the caller's login, as one with a SELECT does");
     if (write->body_bytes_told > config->batch_body_bytes_max)
         return mem_strdup(WRITE_TOO_LARGE_TO_BATCH);
-    return batch_rules_check(&joined, profile, config, &write->item.partitions_max);
+    char *reason = batch_rules_check(&joined, profile, config, &write->item.partitions_max);
+    return reason || !write->join.is_due ? reason : write_join_check(write, profile);
 }
 
 static void grants_checked(struct coord_write *write, struct error *error)
@@ -618,7 +623,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         !(write->caller && write->caller->roles.n))
         user = NULL;
     write->reads_id = write_settings_read_query_id(&insert, profile);
-    write->may_batch = profile && follows_batches(write);
+    write->may_batch =
+        profile && follows_batches(write) && (write->join.is_due || !op->txn->joining.is_on);
     if (write->may_batch)
         write_keep_apart(write, check_batching(write, profile, user));
     /* The caller's statement computes all rows of a full inbox, unless a batch takes them. */

@@ -30,12 +30,22 @@ struct write_repeat {
     enum scratch_use use;
     struct hash *body; /* its fingerprint, until that gives body_digest; or NULL */
     char body_digest[HASH_HEX_BYTES + 1];
+    struct hash *bytes; /* likewise the SHA-256 of a body that gets a claim */
+    char bytes_digest[HASH_HEX_BYTES + 1];
     struct write_block *blocks;
     size_t n_blocks;
     size_t witness; /* the first table of the graph that may deduplicate the rows */
     struct claims claims;
     struct claim key; /* with a token: what its transaction knows it by */
     bool is_first;    /* no earlier write of its transaction counts */
+};
+
+/* See job/write_join.c. */
+struct write_join {
+    bool is_due;    /* it joins a batch if it can, although nobody has asked for one */
+    json_t *sent;   /* the columns that each row must have; NULL until they are known */
+    size_t n_reads; /* of the store, in flight */
+    bool is_taken;  /* the store has a claim of it, or has not answered */
 };
 
 /* See delete/on_shards.c. */
@@ -72,6 +82,7 @@ struct coord_write {
     struct txn_options needs;
     int64_t created_ms; /* as in struct coord_write_params */
     struct write_repeat repeat;
+    struct write_join join;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
@@ -204,16 +215,19 @@ static inline struct write_insert insert_for_batch(const struct coord_write *wri
     return insert;
 }
 
-/* True for a client's write in a transaction with `batch`. */
+/* True for a client's write in a transaction that has `batch`, or may get it now. */
 static inline bool follows_batches(const struct coord_write *write)
 {
-    return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
+    return (write->op.txn->record.batch || write->join.is_due) && !write->batches &&
+           write->share.hop == 0;
 }
 
 /* Returns the columns that a batched write must send (views/clock_keys.h). NULL: none would
  * help. */
 static inline json_t *clock_defaults_of(const struct coord_write *write)
 {
+    if (write->join.sent)
+        return write->join.sent;
     return write->forward ? forward_clock_defaults(write->forward) : write->graph->clock_defaults;
 }
 
@@ -307,11 +321,25 @@ op_step_run *write_first_check(const struct coord_write *write);
 bool write_may_repeat(const struct coord_write *write);
 /* Takes a piece of the body, before it is counted. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
+/* Takes all blocks of a native client. */
+void write_repeat_put_blocks(struct coord_write *write, const void *rows, size_t len);
+/* True if the write's body gets a claim, unless it is large. */
+bool write_claims_body(const struct coord_write *write);
+/* Gives the write's entry these claims. A share's are its root's. */
+void write_repeat_store(struct coord_write *write, const struct claims *claims);
 void write_repeat_clear(struct write_repeat *repeat);
 /* True if the write, whose body has ended, must run by itself because of its token. */
 bool write_repeat_bars_batch(struct coord_write *write);
 /* Notes the rows of a write that has succeeded, after the transaction has taken its entry. */
 void write_repeat_remember(struct coord_write *write);
+
+op_step_run write_quota, write_join_scope, write_note_joining, write_join;
+/* Sets join.is_due, once the target is known. */
+void write_join_plan(struct coord_write *write);
+/* Returns why such a write cannot join, or NULL. batch_rules_check must have passed. */
+char *write_join_check(struct coord_write *write, const struct caller_profile *profile);
+/* Counts a write that has succeeded. */
+void write_join_count(struct coord_write *write);
 
 /* ---- write_blocks.c ---- */
 
@@ -406,6 +434,8 @@ void write_drop_kept(struct coord_write *write);
  * body ends. */
 void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max,
                       json_t *sent);
+/* Ends the step: puts the collected body into a batch, or goes on without one if may_batch is off. */
+void write_batch_or_not(struct coord_write *write);
 /* Notes why the write runs by itself, and takes that text. NULL changes nothing. */
 void write_keep_apart(struct coord_write *write, char *reason);
 /* The reason for a body beyond batch_body_bytes_max. */

@@ -251,7 +251,8 @@ static void use_kind(struct coord_write *write, bool is_full)
     inbox->is_full = is_full;
     settle_settings(write);
     bool has_blocks = write_blocks_are_plain(write);
-    bool needs_query = !is_full || (has_blocks && follows_batches(write));
+    bool needs_query =
+        !is_full || (has_blocks && (follows_batches(write) || write_claims_body(write)));
     int code = 0;
     if (needs_query)
         code = inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);

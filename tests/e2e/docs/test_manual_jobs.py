@@ -86,10 +86,9 @@ def orders(engine):
 
 def test_sql(engine, ida, reader):
     engine.make("orders", "id UInt64, cents UInt64", f"ENGINE = MergeTree ORDER BY id {NO_MERGES}")
-    phases, staging, own, batched, failing, freeing = reader.blocks("sql.md", "Two phases")
+    phases, staging, own, failing, freeing = reader.blocks("sql.md", "Two phases")
     assert reader.shell(phases.replace("/?", f"/?user={ida.name}&database={engine.database}&")) == "0\n1\n"
-    reader.sql(batched)
-    assert reader.column("uniqExact(_part)") == ["2"]
+    reader.sql("INSERT INTO orders VALUES (300001, 250), (300002, 990);")
     responses = [reader.session.send(statement) for statement in failing.split(";")[:-1]]
     assert [response.status == 200 for response in responses] == [True, False, False, True]
     assert responses[2].exception == 649
@@ -239,11 +238,11 @@ def test_a_checked_load(engine, ida, reader):
 
 def test_pitfalls(engine, ida, reader, cents, tmp_path):
     blocks = reader.blocks("pitfalls.md", "Pitfalls")
-    commit, rollback, require, reload, named, longer, shorter, batch, grant, prepared, monitor = blocks
+    commit, rollback, require, reload, named, longer, shorter, grant, prepared, monitor = blocks
     orders = engine.table("orders")
     client = connect(reader.node.url, engine, username=ida.name)
     for ending in (rollback, commit):
-        client.command(batch)
+        client.command("BEGIN")
         client.command(f"INSERT INTO {orders} VALUES (9, '2026-12-25', 9)")
         exec(ending, {"client": client})
     exec(require, {"client": client})

@@ -15,6 +15,7 @@ from manual_pages import blocks, output
 from real_balancers import HAProxy, start_balancer
 from rest import Client, until
 from shards import cluster_xml
+from sql_session import Session
 from whole_cluster import BOSS, cluster, rows
 
 __all__ = ["cluster", "start_balancer"]
@@ -69,12 +70,12 @@ def test_a_restore_takes_back_the_rows_but_not_the_commit(server, start_node):
 
 @pytest.mark.own_account
 def test_tuning_and_metrics(engine, start_node):
-    batch, times = blocks("tuning.md", "sh")
-    node = start_node(engine, "sqlite", batch_idle_ms=20000)
-    assert output(node, batch) == "3,1\n"
+    (times,) = blocks("tuning.md", "sh")
+    node = start_node(engine, "sqlite")
+    table = engine.make("clicks", "id UInt64", "ENGINE = MergeTree ORDER BY id")
+    Session(node).run("BEGIN", f"INSERT INTO {table} VALUES (1)", "COMMIT")
     assert len(set(re.findall(r"(?m)^\w+", output(node, times)))) == 3
     assert output(node, blocks("metrics.md", "sh")[0]) == "chxa_ready 1\n"
-    engine.query("DROP TABLE clicks SYNC")
 
 
 def test_the_shorter_retention_is_six_hours(home):

@@ -107,7 +107,7 @@ START_TEST(values_are_told_by_their_type)
     struct values_type type = type_of(values[_i].type);
     char body[200];
     snprintf(body, sizeof body, "(%s)", values[_i].value);
-    ck_assert_msg(values_join(&type, 1, body, strlen(body)) == values[_i].joins, "%s: %s",
+    ck_assert_msg((bool)values_join(&type, 1, body, strlen(body)) == values[_i].joins, "%s: %s",
                   values[_i].type, body);
 }
 
@@ -146,7 +146,7 @@ static const struct {
 START_TEST(rows_are_whole)
 {
     const struct values_type types[] = {type_of("Int64"), type_of("String")};
-    ck_assert_msg(values_join(types, 2, bodies[_i].body, strlen(bodies[_i].body)) ==
+    ck_assert_msg((bool)values_join(types, 2, bodies[_i].body, strlen(bodies[_i].body)) ==
                       bodies[_i].joins,
                   "%s", bodies[_i].body);
 }
