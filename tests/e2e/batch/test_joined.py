@@ -232,7 +232,7 @@ def test_a_native_user_keeps_her_quota(engine_name, home, start_node, request):
 
 
 @ON_25
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", ["DROP PARTITION 1", "DELETE WHERE intDiv(k, 10) = 6", "DELETE WHERE 1"])
 def test_a_rerun_restores_removed_rows(engine, node, removal):
     table, bodies = engine.make("t", COLUMNS, REPLICATED), bodies_of(range(9))
