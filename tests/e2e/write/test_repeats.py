@@ -327,7 +327,8 @@ def test_a_new_insert_reads_few_znodes(engine, node):  # noqa: F811
     """Neither the table's other ids, nor the rest of ZooKeeper."""
     table, job = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY k"), Job(node, "http", engine.database)
     job.run("BEGIN", f"INSERT INTO {table} VALUES (1000)", "COMMIT")
-    engine.query(f"INSERT INTO {table} FORMAT TSV", b"".join(b"%d\n" % key for key in range(100)), settings={"async_insert": 0})
+    rows = b"".join(b"%d\n" % key for key in range(100))
+    engine.query(f"INSERT INTO {table} FORMAT TSV", rows, settings={"async_insert": 0})
     engine.query(f"SYSTEM SYNC REPLICA {table}")
     reads = "SELECT value FROM system.events WHERE event = 'ZooKeeperGet'"
     before = int(engine.value(reads))
@@ -659,9 +660,24 @@ def test_a_second_run_with_the_same_token_and_other_rows(engine, node):  # noqa:
     assert keys(engine, table) == [11]
 
 
-def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
-    job = Job(node, "http", engine.database)
-    for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):
-        insert = f"INSERT INTO {engine.make(new_name(), 'k UInt32', definition)} VALUES (1)"
-        job.run(*["BEGIN", insert, insert, "COMMIT"] * 2)
+def test_a_table_that_does_not_deduplicate_gets_no_claims(engine, node):  # noqa: F811
+    insert = f"INSERT INTO {engine.make('t', 'k UInt32', PLAIN)} VALUES (1)"
+    Job(node, "http", engine.database).run(*["BEGIN", insert, insert, "COMMIT"] * 2)
     assert not Client(node.url).list(prefix="part:").ok()["transactions"]
+
+
+@pytest.mark.both_pairs
+def test_a_late_retry_replaces_no_newer_row(engine, node):  # noqa: F811
+    job, definition = Job(node, "http", engine.database, async_insert=0), REPLICATED.replace("Merge", "ReplacingMerge")
+    tables = [engine.make(new_name(), "k UInt32, s String", definition) for _ in range(4)]
+    direct, within, between, implicit = tables
+
+    def inserts(table):
+        return [f"INSERT INTO {table} VALUES (1, '{state}')" for state in ("old", "new", "old")]
+
+    Job(engine.server, "http", engine.database, async_insert=0).run(*inserts(direct))
+    job.run("BEGIN", *inserts(within), "COMMIT")
+    for insert in inserts(between):
+        job.run("BEGIN", insert, "COMMIT")
+    job.run(*inserts(implicit), implicit_transaction=1)
+    assert [engine.value(f"SELECT s FROM {table} FINAL") for table in tables] == ["new"] * 4

@@ -33,12 +33,6 @@ struct write_block {
 
 /* ---- which table would know the rows ---- */
 
-bool write_claims_are_idle(const struct coord_write *write, const char *engine)
-{
-    return write->repeat.token == nullptr && write->graph->n_views == 0 &&
-           strstr(engine, "ReplacingMergeTree") != nullptr;
-}
-
 /* Judges by the table's definition alone. A Distributed table does not show that of its shards. */
 static bool may_deduplicate(const struct coord_write *write, const struct ch_table *table)
 {
@@ -48,7 +42,7 @@ static bool may_deduplicate(const struct coord_write *write, const struct ch_tab
     table_engine_number(table->engine_plain,
                         table->replicated ? "replicated_deduplication_window" : TABLE_PLAIN_WINDOW,
                         &window);
-    return window && !write_claims_are_idle(write, table->engine);
+    return window != 0;
 }
 
 static bool any_may_deduplicate(const struct coord_write *write, bool views_too)

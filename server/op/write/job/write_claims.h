@@ -26,8 +26,6 @@
 
 /* True if the write's claims go into the store, so that later transactions are compared with it. */
 bool write_claims_are_needed(const struct coord_write *write);
-/* True if equal rows would do no harm in a table with this engine, because its merges keep only one. */
-bool write_claims_are_idle(const struct coord_write *write, const char *engine);
 
 /* Returns the use of the write's inbox. A plain one keeps ids only if the later ids may include a default, such as
  * now(), that those of a direct INSERT would not: the inbox adds columns, or each shard may run the query. */

@@ -216,8 +216,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     /* This server's table stands for those of all shards, unless they have answered with claims. */
     bool is_seen = window->engine && (window->blocks || !witness->route ||
                                       (repeat->witness && !table_window_passes_on(window)));
-    if (is_seen && (count_blocks_since(write, earlier.last, witness) >= window->blocks ||
-                    write_claims_are_idle(write, window->engine))) {
+    if (is_seen && count_blocks_since(write, earlier.last, witness) >= window->blocks) {
         repeat->is_first = true;
         op_next(&write->op);
     } else if (earlier.is_same && (is_seen || repeat->witness == 0) &&
