@@ -4,6 +4,7 @@
  */
 #include "op/write/write_behind.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "op/write/write_private.h"
 
@@ -67,11 +68,14 @@ static void tick(uv_timer_t *timer)
 
 static void add_folders(struct write_behind *behind, const struct scratch *table)
 {
+    /* A pooled table still has the parts of its earlier writes. */
+    const int64_t seen_ns = clock_wall_ms() * 1'000'000;
     for (size_t i = 0; i < table->n_paths; i++) {
         if (table->paths[i] == NULL)
             continue;
         behind->folders = mem_grow(behind->folders, behind->n_folders, sizeof *behind->folders);
-        behind->folders[behind->n_folders++] = (struct folder){mem_strdup(table->paths[i]), 0};
+        behind->folders[behind->n_folders++] =
+            (struct folder){mem_strdup(table->paths[i]), seen_ns};
     }
 }
 
