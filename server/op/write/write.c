@@ -431,6 +431,8 @@ static void write_finished(struct op *op, int code)
     if (txn) {
         TAILQ_REMOVE(&txn->write->writes, write, link);
         txn->writes_in_flight--;
+        if (code) /* it may have called a function that is yet to be created */
+            json_object_clear(txn->write->kept_reads);
         txn->touched_ms = clock_monotonic_ms();
         reply.record = &txn->record;
     } else { /* it was not admitted */

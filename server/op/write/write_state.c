@@ -14,6 +14,7 @@ void write_open(struct coord *coord)
 {
     coord->writes = mem_alloc(sizeof *coord->writes);
     coord->writes->inboxes = mem_made(json_object());
+    coord->writes->unfed = mem_made(json_object());
     TAILQ_INIT(&coord->writes->batches);
     TAILQ_INIT(&coord->writes->previews);
 }
@@ -21,6 +22,7 @@ void write_open(struct coord *coord)
 void write_txn_new(struct txn *txn)
 {
     txn->write = mem_alloc(sizeof *txn->write);
+    txn->write->kept_reads = mem_made(json_object());
     TAILQ_INIT(&txn->write->writes);
     TAILQ_INIT(&txn->write->batches);
 }
@@ -34,6 +36,7 @@ void txn_reads_clear(struct txn_reads *reads)
 void write_txn_free(struct txn *txn)
 {
     txn_reads_clear(&txn->write->reads);
+    json_decref(txn->write->kept_reads);
     batch_clear(txn);
     json_decref(txn->write->pasts);
     json_decref(txn->write->keys);

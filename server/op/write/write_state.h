@@ -15,6 +15,7 @@ struct coord_writes {
     uint64_t readers_ms;            /* when they were loaded (monotonic) */
     uint64_t renewal_ms;            /* when to load them again; 0: once a write needs them */
     json_t *inboxes;                /* a set: the users' databases that have passed a survey */
+    json_t *unfed;                  /* {user and shape: until_ms}, see write_inbox.c */
     TAILQ_HEAD(, preview) previews; /* see preview/preview.h */
     uint64_t quiet_until_ms;        /* no warning of a waiting write before then (monotonic) */
 };
@@ -29,6 +30,7 @@ void txn_reads_clear(struct txn_reads *reads);
 
 struct txn_write {
     struct txn_reads reads;
+    json_t *kept_reads;               /* see job/missed_rows.h */
     TAILQ_HEAD(, coord_write) writes; /* those in flight */
     json_t *pasts;                    /* by table, see write_written.c; or NULL */
     json_t *keys;                     /* of its writes, see job/write_repeat.c; or NULL */

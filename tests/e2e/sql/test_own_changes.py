@@ -3,6 +3,7 @@
 
 import gzip
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from clickhouse_http import ask
 from inbox_users import engine  # noqa: F401
 from jobs import Job
 from native_clients import start_native  # noqa: F401
+from recorder import Recorder
 from rest import Client
 
 NEW = "INSERT INTO t VALUES (3, 10)"
@@ -56,6 +58,37 @@ def test_a_read_through_a_function(engine, node, port: str) -> None:
     job.run("BEGIN", NEW, "INSERT INTO sums SELECT 1, twice(1)", f"{reads[0]} {OLD_ROWS}")
     job.run(f"{reads[2]} {OLD_ROWS}", "INSERT INTO sums SELECT 2, v FROM tmp", "COMMIT")
     assert job.select("SELECT v FROM sums ORDER BY d") == ["3", "2", "3"]
+
+
+def test_a_repeated_statement_asks_again_only_after_a_change(engine, node, start_node) -> None:
+    recorder = Recorder(engine.server.http_port)
+    node.stop()
+    node = start_node(SimpleNamespace(url=recorder.url, account=engine.server.account), "sqlite")
+    job = Job(node, "http", engine.database)
+    inserts = ["INSERT INTO sums SELECT d, length(concat('a', 'b')) FROM shown"] * 3
+    job.run("BEGIN", *inserts)
+    recorder.take()
+    job.run(*inserts)
+    assert [text for text in recorder.take() if "system.tables" in text or "system.functions" in text] == []
+    job.run(NEW).fails(inserts[0], MISSES)
+
+    job.run("BEGIN", *inserts)
+    engine.query("CREATE OR REPLACE VIEW shown AS SELECT * FROM sums", settings={"database": engine.database})
+    job.fails(inserts[0], MISSES)
+
+    # Through REST, a transaction outlives a write that calls an unknown function.
+    client = Client(node.url, headers={"X-ClickHouse-User": "twin"})
+    call = f"INSERT INTO {engine.table('sums')} SELECT 0, late_total()"
+    client.begin("x").ok(201)
+    client.write("x", f"INSERT INTO {engine.table('t')} SELECT 3, 10").ok()
+    assert b"UNKNOWN_FUNCTION" in client.write("x", call).body
+    engine.query(f"CREATE FUNCTION late_total AS () -> (SELECT sum(v) FROM {engine.table('t')})")
+    try:
+        assert MISSES.encode() in client.write("x", call).body
+    finally:
+        engine.query("DROP FUNCTION late_total")
+    client.rollback("x").ok()
+    recorder.close()
 
 
 @ports

@@ -4,12 +4,15 @@
  */
 #include "op/write/job/missed_rows.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
+#include "proto/member.h"
 #include "record/record_branch.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,7 +22,14 @@ struct search {
     struct coord *coord;
     struct query_tables tables;
     json_t *changed;
+    /* {name of a function: true, SELECT of a trace: {"asked_ms": …, "files": {path: "database.table"}}} */
+    json_t *kept;
     char *database;
+    char *select; /* that is traced */
+    int64_t asked_ms;
+    json_t *files; /* of a kept trace; a worker thread reads them */
+    bool is_current;
+    uv_work_t work;
     missed_cb *done;
     void *arg;
 };
@@ -92,8 +102,32 @@ static void search_end(struct search *search, int code, struct error *error,
     search->done(search->arg, code, error, missed);
     query_tables_clear(&search->tables);
     json_decref(search->changed);
+    json_decref(search->kept);
+    json_decref(search->files);
     free(search->database);
+    free(search->select);
     free(search);
+}
+
+/* Keeps a trace if each of its tables is on this server, and has a name. */
+static void keep_trace(const struct search *search, const struct view_reads *reads)
+{
+    json_t *files = mem_made(json_object());
+    const struct view_read *read = reads->items;
+    for (; read < reads->items + reads->n && read->database && read->table && !read->cluster;
+         read++) {
+        char *name = mem_printf("%s.%s", read->database, read->table);
+        char *path =
+            table_definition_path(search->coord->caps.roots[0], read->database, read->table);
+        json_object_set_new_nocheck(files, path, json_string_nocheck(name));
+        free(path);
+        free(name);
+    }
+    if (read == reads->items + reads->n)
+        json_object_set_new_nocheck(
+            search->kept, search->select,
+            json_pack("{s:I, s:O}", "asked_ms", (json_int_t)search->asked_ms, "files", files));
+    json_decref(files);
 }
 
 static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
@@ -112,19 +146,57 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
             !json_object_get(search->changed, ANY_TABLE))
             mem_replace(&table, NULL);
     }
+    if (code == 0 && search->kept)
+        keep_trace(search, &missed.reads);
     missed.table = table;
     search_end(search, code, error, &missed);
     free(table);
 }
 
+static void ask_for_trace(struct search *search)
+{
+    search->asked_ms = clock_wall_ms();
+    view_graph_trace(search->coord->client, &search->coord->caps, search->select, traced, search);
+}
+
+static void look_at_files(uv_work_t *work)
+{
+    struct search *search = work->data;
+    search->is_current = true;
+    for (void *at = json_object_iter(search->files); at && search->is_current;
+         at = json_object_iter_next(search->files, at))
+        search->is_current =
+            table_stamp_precedes(AT_FDCWD, json_object_iter_key(at), search->asked_ms);
+}
+
+static void files_seen(uv_work_t *work, int)
+{
+    struct search *search = work->data;
+    if (search->is_current)
+        search_end(search, 0, &(struct error){}, &(struct missed){});
+    else
+        ask_for_trace(search);
+}
+
 /* Returns false if the query names no table. */
 static bool trace(struct search *search)
 {
-    char *select = query_tables_select(&search->tables, search->database);
-    if (select == NULL)
+    search->select = query_tables_select(&search->tables, search->database);
+    if (search->select == NULL)
         return false;
-    view_graph_trace(search->coord->client, &search->coord->caps, select, traced, search);
-    free(select);
+    const json_t *kept = json_object_get(search->kept, search->select);
+    bool must_ask = kept == NULL || json_object_get(search->changed, ANY_TABLE);
+    search->files = json_incref(json_object_get(kept, "files"));
+    search->asked_ms = member_number(kept, "asked_ms");
+    for (void *at = json_object_iter(search->files); at;
+         at = json_object_iter_next(search->files, at))
+        must_ask = must_ask ||
+                   json_object_get(search->changed, json_string_value(json_object_iter_value(at)));
+    search->work.data = search;
+    if (must_ask)
+        ask_for_trace(search);
+    else
+        uv_queue_work(search->coord->loop, &search->work, look_at_files, files_seen);
     return true;
 }
 
@@ -151,6 +223,10 @@ static void functions_listed(void *arg, const struct ch_answer *answer)
             has_added = true;
         }
     }
+    for (void *at = json_object_iter(called); at && answer->code == 0 && search->kept;
+         at = json_object_iter_next(called, at))
+        if (json_is_true(json_object_iter_value(at)))
+            json_object_set_new_nocheck(search->kept, json_object_iter_key(at), json_true());
     if (answer->code || !trace(search))
         search_end(search, answer->code, answer->error, &(struct missed){0});
 }
@@ -159,7 +235,10 @@ bool missed_rows_find(struct coord *coord, const struct missed_question *questio
                       void *arg)
 {
     const struct query_tables *tables = question->tables;
-    bool calls = json_object_size(tables->called) && !coord->caps.lacks_sql_functions;
+    bool calls = false;
+    for (void *at = json_object_iter(tables->called); at && !coord->caps.lacks_sql_functions;
+         at = json_object_iter_next(tables->called, at))
+        calls |= !member_true(question->kept, json_object_iter_key(at));
     if (!calls && json_object_size(tables->bare) + json_object_size(tables->others) == 0)
         return true;
     struct search *search = mem_alloc(sizeof *search);
@@ -168,6 +247,7 @@ bool missed_rows_find(struct coord *coord, const struct missed_question *questio
         .tables = {mem_made(json_copy(tables->bare)), mem_made(json_copy(tables->others)),
                    mem_made(json_copy(tables->called)), mem_made(json_object())},
         .changed = json_incref(question->changed),
+        .kept = json_incref(question->kept),
         .database = mem_strdup(question->database),
         .done = done,
         .arg = arg,

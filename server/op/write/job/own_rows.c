@@ -421,7 +421,8 @@ static void check_now(uv_timer_t *timer)
     for (void *at = json_object_iter(tables.shadowed); at && search->with == WITH_GLOBAL;
          at = json_object_iter_next(tables.shadowed, at))
         json_object_del(tables.bare, json_object_iter_key(at));
-    const struct missed_question question = {&tables, named->database, search->changed};
+    const struct missed_question question = {&tables, named->database, search->changed,
+                                             search->question.kept};
     if (missed_rows_find(search->asked.coord, &question, checked, search))
         checked(search, 0, nullptr, &(struct missed){});
     query_tables_clear(&tables);

@@ -27,6 +27,7 @@ struct own_question {
     struct named_text text;
     bool is_fixed;                 /* the text cannot be replaced, so it is only checked */
     const struct chxa_target *own; /* as for missed_rows_changed */
+    json_t *kept;                  /* as in struct missed_question */
     /* The rest is as in struct preview_request, where `statement` is called `text`. */
     struct access_caller *caller;
     const char *statement;

@@ -10,6 +10,7 @@
 #include "op/write/job/noted_reads.h"
 #include "op/write/job/own_rows.h"
 #include "op/write/job/unread_values.h"
+#include "op/write/write_state.h"
 #include "proto/member.h"
 #include "proto/text.h"
 
@@ -203,6 +204,7 @@ static bool find_own_rows(struct coord_write *write, enum write_text text)
         .text = {write->query, query_bytes(write), write_current_database(write),
                  write->own.temporary, false, write_find_name, write},
         .own = write_removes(write) && !write->condition ? &write->write.target : NULL,
+        .kept = write->op.txn->write->kept_reads,
         .caller = write->caller,
         .statement = reading_part(write),
         .ask = write->own.ask,
