@@ -10,6 +10,7 @@
 #include "scratch/outbox.h"
 #include "scratch/seal.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/table_rename.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
@@ -241,6 +242,75 @@ bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
             " CHECK getSetting(%q) = " CAPS_FILL_VALUE,
             inbox->database, inbox->name, CAPS_FILL_SETTING);
     return true;
+}
+
+/* ---- feeding views ---- */
+
+struct feeding {
+    const struct view *view;
+    char *inbox; /* its quoted name */
+};
+
+static const char *name_inbox(void *arg, const char *database, const char *table)
+{
+    const struct feeding *feeding = arg;
+    bool is_source = strcmp(database, feeding->view->from_database) == 0 &&
+                     strcmp(table, feeding->view->from_table) == 0;
+    return is_source ? feeding->inbox : nullptr;
+}
+
+static const char *no_parameter(void *, const char *)
+{
+    return nullptr;
+}
+
+void inbox_put_fed(const struct view *view, const char *select, const struct scratch *inbox,
+                   struct buf *sql)
+{
+    const struct named_text text = {.text = select,
+                                    .len = strlen(select),
+                                    .database = view->database,
+                                    .parameter = no_parameter};
+    struct feeding feeding = {view, sql_text("%t", inbox->database, inbox->name)};
+    table_rename(&text, name_inbox, &feeding, sql);
+    free(feeding.inbox);
+}
+
+/* Returns how often the SELECT reads the view's source, or SIZE_MAX if that is unclear. */
+static size_t count_source(const struct view *view, const char *select)
+{
+    struct buf moved = {};
+    size_t n = 0;
+    bool is_clear = view_text_move(select, view->from_database, view->from_table, "_", &moved, &n);
+    buf_clear(&moved);
+    return is_clear ? n : SIZE_MAX;
+}
+
+/* True if the view makes the same rows from a source with another name. */
+static bool takes_other_name(const struct view *view)
+{
+    const char *select = view->definition + view->select;
+    struct buf fed = {};
+    inbox_put_fed(view, select, &(struct scratch){.database = "_", .name = "_"}, &fed);
+    bool takes = count_source(view, select) == 1 && count_source(view, buf_str(&fed)) == 0 &&
+                 !view_text_has_name(select, "_table") && !view_text_has_name(select, "_database");
+    buf_clear(&fed);
+    for (size_t i = 0; i < view->reads.n; i++)
+        takes &= view->reads.items[i].cluster == nullptr;
+    return takes;
+}
+
+bool inbox_can_feed(const struct view_graph *graph)
+{
+    const struct ch_table *table = &graph->tables[0];
+    bool can = graph->n_views && !view_graph_reads_from(graph, graph) && !outbox_in(graph);
+    /* A view behind another one would have to read a closed table. */
+    for (const struct view *view = graph->views; can && view < graph->views + graph->n_views;
+         view++)
+        can = !view->definer && !view->is_alias &&
+              strcmp(view->from_database, table->database) == 0 &&
+              strcmp(view->from_table, table->table) == 0 && takes_other_name(view);
+    return can;
 }
 
 /* ---- taking rows out ---- */

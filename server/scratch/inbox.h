@@ -11,6 +11,11 @@
  *   plain  only the columns that the statement lists, with what their defaults need. It neither
  *          sorts nor merges. The node reads it part by part, and inserts those rows itself.
  *
+ * A full one can *feed* the copies of its table's views. Those and their tables are in a mirror's closed
+ * databases (mirror.h), so the user sees neither their rows nor their definitions. A view without a definer
+ * reads with the user's rights, and needs none for its table. So the inbox can do only what an INSERT into
+ * the original does.
+ *
  * Pure; any thread.
  */
 #ifndef CHXA_SCRATCH_INBOX_H
@@ -19,7 +24,7 @@
 #include "proto/grants.h"
 #include "sql/insert_head.h"
 #include "tables/scratch_table.h"
-#include "tables/table.h"
+#include "views/view_graph.h"
 
 /* The setting of a table for SCRATCH_IDS. No INSERT has so many parts. */
 #define SCRATCH_WINDOW TABLE_PLAIN_WINDOW " = 1000000"
@@ -59,6 +64,12 @@ bool inbox_columns_have(const struct inbox_columns *columns, const char *name);
  * caps->fill_params. False if the count of rows shows such an INSERT, or the server is too old. */
 bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
                      const struct scratch *inbox, struct buf *sql);
+
+/* True if an inbox can feed the graph's views. It does not look at row policies. */
+bool inbox_can_feed(const struct view_graph *graph);
+/* Appends the SELECT of such a view, as it reads the inbox. */
+void inbox_put_fed(const struct view *view, const char *select, const struct scratch *inbox,
+                   struct buf *sql);
 
 /* ---- a plain inbox ---- */
 

@@ -34,6 +34,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#define ADDS_NO_DEFINER "ignore_empty_sql_security_in_create_view_query"
+
 struct statement {
     char *sql;
     char *fallback;                 /* the same as an ATTACH, or NULL */
@@ -233,7 +235,7 @@ static void add_create(struct making *making, const struct ch_table *table,
 
 static enum seal seal_of_copy(const struct mirror_params *params)
 {
-    if (!params->is_inbox || params->caps->lacks_access_control)
+    if (params->home == NULL || params->caps->lacks_access_control)
         return SEAL_NONE;
     return params->listed ? SEAL_KEY : seal_of(&params->graph->tables[0], params->caps);
 }
@@ -250,7 +252,7 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     const struct mirror_params *params = &making->params;
     enum seal seal = seal_of_copy(params);
     bool moves = is_moved(params);
-    struct scratch first = {.database = moves ? (char *)params->workshop : copy->database,
+    struct scratch first = {.database = moves ? (char *)params->database : copy->database,
                             .keeps_ids = copy->keeps_ids,
                             .name = copy->name};
     struct ch_table like = *table;
@@ -305,7 +307,7 @@ static void add_table(struct making *making, size_t i)
         copy->old_syntax = table->old_syntax;
         copy->metadata_version = table->metadata_version;
     }
-    if (making->params.is_inbox)
+    if (making->params.home && i == 0)
         add_inbox(making, &like, copy);
     else
         add_create(making, &like, copy);
@@ -358,8 +360,10 @@ static void name_copies(struct making *making)
     const struct view_graph *graph = making->params.graph;
     struct scratch *copy = making->copies;
     for (size_t i = 0; i < graph->n_tables; i++, copy++) {
-        copy->database = copy_of(making, graph->tables[i].database);
-        copy->name = mem_strdup(graph->n_views ? graph->tables[i].table : making->params.name);
+        const char *home = i ? NULL : making->params.home;
+        copy->database = home ? mem_strdup(home) : copy_of(making, graph->tables[i].database);
+        copy->name =
+            mem_strdup(graph->n_views && !home ? graph->tables[i].table : making->params.name);
     }
     for (size_t i = 0; i < graph->n_swaps; i++, copy++) {
         copy->database = swap_database(making, graph->swaps[i].database);
@@ -375,8 +379,11 @@ static void add_view(struct making *making, const struct view *view, const struc
     char *head = mem_strndup(view->definition, view->select);
     char *columns = table_engine_columns_of(head);
     size_t reads;
-    view_text_move(view->definition + view->select, view->from_database, view->from_table,
-                   from_database, &select, &reads);
+    if (making->params.home)
+        inbox_put_fed(view, view->definition + view->select, making->copies, &select);
+    else
+        view_text_move(view->definition + view->select, view->from_database, view->from_table,
+                       from_database, &select, &reads);
     use_swaps(making, &select);
     sql_put(&sql, "CREATE MATERIALIZED VIEW %t TO %t AS %s", database, view->name, target->database,
             target->name, buf_str(&select));
@@ -591,9 +598,10 @@ static void ask_paths(struct making *making)
     const struct mirror_params *params = &making->params;
     const struct view_graph *graph = params->graph;
     struct buf sql = {0}, databases = {0};
-    for (size_t i = 0; i < mirror_databases(graph); i++) {
+    sql_put(&databases, "%q", making->copies[0].database);
+    for (size_t i = params->home == NULL; graph->n_views && i < mirror_databases(graph); i++) {
         char *database = mirror_database(graph, params->database, params->name, i);
-        sql_put(&databases, i ? ", %q" : "%q", database);
+        sql_put(&databases, ", %q", database);
         free(database);
     }
     sql_put(&sql, "SELECT database, name, %s",
@@ -604,6 +612,8 @@ static void ask_paths(struct making *making)
     sql_put(&sql, " FROM system.tables WHERE database IN (%s)", buf_str(&databases));
     if (graph->n_views == 0)
         sql_put(&sql, " AND name IN (%q)", params->name);
+    else if (params->home)
+        sql_put(&sql, " AND (database != %q OR name = %q)", params->home, params->name);
     buf_clear(&databases);
     ch_select_tables(making->params.client, CH_JSON_ROWS("tta"), paths_answered, making, "%b",
                      &sql);
@@ -720,13 +730,15 @@ static struct mirror_copies copies_of(const struct making *making)
 {
     const struct view_graph *graph = making->params.graph;
     /* The first database's name begins all others. */
-    return (struct mirror_copies){making->params.caps,
-                                  graph,
-                                  making->copies,
-                                  making->view_databases,
-                                  graph->n_views ? making->copies[0].database : NULL,
-                                  making->params.listed,
-                                  seal_of_copy(&making->params) == SEAL_KEY};
+    return (struct mirror_copies){
+        making->params.caps,
+        graph,
+        making->copies,
+        making->view_databases,
+        graph->n_views && !making->params.home ? making->copies[0].database : NULL,
+        making->params.listed,
+        seal_of_copy(&making->params) == SEAL_KEY,
+        making->params.home != NULL};
 }
 
 static void compare_answered(void *arg, const struct ch_answer *answer)
@@ -859,6 +871,20 @@ static void run_statement(struct making *making)
     ch_params_clear(&settings);
 }
 
+static void add_database(struct making *making, const char *database)
+{
+    struct buf sql = {0};
+    sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", database);
+    add_statement(making, &sql, NULL);
+}
+
+static void add_closing(struct making *making, const struct privacy *privacy)
+{
+    struct buf sql = {0};
+    for (size_t i = 0; privacy && privacy_put_close(privacy, i, &sql); i++)
+        add_statement(making, &sql, NULL);
+}
+
 void mirror_make(const struct mirror_params *params, struct scratch *ret_copies, mirror_cb *done,
                  void *arg)
 {
@@ -866,22 +892,25 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX + 4 +
+    making->statements = mem_array(n_databases + 2 * (size_t)PRIVACY_STATEMENTS_MAX + 6 +
                                        3 * (graph->n_tables + graph->n_views + graph->n_swaps),
                                    sizeof *making->statements);
     struct buf sql = {0};
-    if (is_moved(params)) {
-        sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", params->workshop);
+    if (params->home && graph->n_views) {
+        /* Other servers would make the account the views' definer, and so lend the user its rights. */
+        buf_puts(&sql, "SELECT throwIf(NOT getServerSetting('" ADDS_NO_DEFINER "'))");
         add_statement(making, &sql, NULL);
     }
-    for (size_t i = 0; i < n_databases; i++) {
+    for (size_t i = 0; i < n_databases && (!params->home || graph->n_views || is_moved(params));
+         i++) {
         char *database = mirror_database(graph, params->database, params->name, i);
-        sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", database);
-        add_statement(making, &sql, NULL);
+        add_database(making, database);
         free(database);
     }
-    for (size_t i = 0; params->privacy && privacy_put_close(params->privacy, i, &sql); i++)
-        add_statement(making, &sql, NULL);
+    if (params->home)
+        add_database(making, params->home);
+    add_closing(making, params->privacy);
+    add_closing(making, params->home_privacy);
     name_copies(making);
     for (size_t i = 0; i < graph->n_tables + graph->n_swaps; i++)
         if (original_of(graph, i))
@@ -895,7 +924,8 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     if (!params->is_trial)
         add_grant_checks(making);
     /* Skip CREATE DATABASE for a lasting database that has been used before. */
-    making->skips_database = is_moved(params) || (graph->n_views == 0 && params->privacy == NULL);
+    making->skips_database =
+        is_moved(params) || (graph->n_views == 0 && params->home_privacy == NULL);
     making->at = making->skips_database;
     run_statement(making);
 }

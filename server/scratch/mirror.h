@@ -8,6 +8,9 @@
  * In a view's SELECT, the source table is replaced by its copy, and so are the graph's swaps
  * (view_swaps.h). Everything else that it reads is the original, with its committed rows.
  *
+ * The copy of the INSERT's own table may be an inbox (inbox.h). That one is in its user's database, and has
+ * the mirror's name.
+ *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
 #ifndef CHXA_CH_MIRROR_H
@@ -39,13 +42,14 @@ struct mirror_params {
     struct view_graph *graph; /* held by the caller until the callback */
     enum scratch_use use;
     const char *database; /* the scratch database; must exist */
-    const char *workshop; /* for an inbox, whose `database` is its user's: the node's */
+    const char *home;     /* for an inbox of either kind: its user's database; else NULL */
     const char *name;     /* never used before */
     /* Or NULL. The graph has no views then, and the copy is a plain inbox for these columns. */
     const struct inbox_columns *listed;
-    const struct privacy *privacy; /* what to close first, or NULL; read only during the call */
-    bool is_inbox;                 /* of either kind */
-    bool is_trial;                 /* as in struct inbox_columns */
+    /* What to close first: the mirror's databases, and `home`. Each may be NULL, and is read only
+     * during the call. */
+    const struct privacy *privacy, *home_privacy;
+    bool is_trial; /* as in struct inbox_columns */
     bool fsync;
     struct ch_request **running; /* set while a statement runs, for ch_request_cancel */
     /* Each statement gets a new id, because ClickHouse may still list the previous one as running.

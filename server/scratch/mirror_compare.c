@@ -277,12 +277,20 @@ static char *compare_view(const struct mirror_copies *copies, const json_t *rows
     if (strncmp(view->definition, TABLE_ALIAS, strlen(TABLE_ALIAS)) == 0) /* it is made up */
         return NULL;
     const char *original = select_of(text_of(rows, view->database, view->name, TEXT_CREATE));
-    const char *copy = select_of(text_of(rows, copies->view_databases[i], view->name, TEXT_CREATE));
-    const struct sql_sameness rules = {.database = view->database, .mirror = copies->mirror};
-    return *original && sql_same(original, copy, &rules)
-               ? NULL
-               : mem_printf("the copy of the view %s.%s has another SELECT", view->database,
-                            view->name);
+    const char *create = text_of(rows, copies->view_databases[i], view->name, TEXT_CREATE);
+    const struct sql_sameness rules = {
+        .database = view->database, .mirror = copies->mirror, .may_unquote = copies->is_inbox};
+    struct buf fed = {};
+    char *definer = copies->is_inbox ? view_reads_definer(create) : NULL;
+    if (copies->is_inbox)
+        inbox_put_fed(view, original, copies->tables, &fed);
+    bool same = *original && definer == NULL &&
+                sql_same(copies->is_inbox ? buf_str(&fed) : original, select_of(create), &rules);
+    buf_clear(&fed);
+    free(definer);
+    return same ? NULL
+                : mem_printf("the copy of the view %s.%s has another SELECT", view->database,
+                             view->name);
 }
 
 char *mirror_compare(const struct mirror_copies *copies, const json_t *rows)

@@ -6,7 +6,7 @@
  *
  *   a table  its columns with their defaults and TTLs, indexes, projections and constraints, and its
  *            engine clause without replication and the settings that a scratch table overrides
- *   a view   its SELECT
+ *   a view   its SELECT; if an inbox feeds it, also that it has no definer
  *   a plain inbox  the columns that it has, with their defaults
  *
  * Pure; any thread.
@@ -28,6 +28,7 @@ struct mirror_copies {
     const char *mirror;                 /* how the names of the mirror's databases begin; or NULL */
     const struct inbox_columns *listed; /* the table is a plain inbox for these; or NULL */
     bool has_sealed_key;                /* SEAL_KEY */
+    bool is_inbox;                      /* the first table is one, and feeds the views */
 };
 
 /* Appends the query. Its format is JSONCompact. */

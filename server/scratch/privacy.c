@@ -44,8 +44,8 @@ bool privacy_put_close(const struct privacy *privacy, size_t i, struct buf *sql)
         return true;
     }
     sql_put(sql, " AS RESTRICTIVE USING throwIf(1, %q) TO ALL EXCEPT %i",
-            "this is a table of chxad: only the user who asked for an audit may read it. "
-            "If you have created the account of chxad again, restart chxad",
+            PRIVACY_REFUSAL ": only the user who asked for an audit may read it. "
+                            "If you have created the account of chxad again, restart chxad",
             privacy->account);
     if (privacy->user)
         sql_put(sql, ", %i", privacy->user);

@@ -18,6 +18,9 @@
 
 #define PRIVACY_STATEMENTS_MAX 3
 
+/* Begins the error that the others get. */
+#define PRIVACY_REFUSAL "this is a table of chxad"
+
 struct privacy {
     char *const *databases;
     size_t n_databases;

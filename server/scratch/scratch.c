@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "proto/text.h"
 #include "scratch/audit_name.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
@@ -273,17 +274,21 @@ static bool has_own_policies(const struct entry *entry)
     return entry->pool->is_private && entry->graph->n_views;
 }
 
-/* Describes the policies of the entry's databases. The caller frees *ret_names, its list of them. */
+/* Describes the policies of a mirror's databases. The caller frees *ret_names, its list of them. */
 static struct privacy privacy_of(const struct entry *entry, char ***ret_names)
 {
     const struct scratch_pool *pool = entry->pool;
     size_t n = mirror_databases(entry->graph);
     *ret_names = mem_array(n, sizeof **ret_names);
     for (size_t i = 0; i < n; i++)
-        (*ret_names)[i] = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
-                                          entry->name, i);
-    return (struct privacy){*ret_names, n, ch_client_user(pool->client), entry->user,
-                            entry->home ? NULL : pool->config.node};
+        (*ret_names)[i] = mirror_database(entry->graph, pool->database, entry->name, i);
+    return (struct privacy){*ret_names, n, ch_client_user(pool->client), NULL, pool->config.node};
+}
+
+/* Returns how many DROPs remove its tables: those of a mirror's databases, and then that of an inbox. */
+static size_t places_of(const struct entry *entry)
+{
+    return mirror_databases(entry->graph) + (entry->home && entry->graph->n_views);
 }
 
 static void dropped(void *arg, const struct ch_answer *answer)
@@ -293,15 +298,15 @@ static void dropped(void *arg, const struct ch_answer *answer)
     entry->request = NULL;
     bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
                 answer->ch_code == CH_UNKNOWN_DATABASE;
-    size_t n_databases = mirror_databases(entry->graph);
+    size_t n_places = places_of(entry);
     if (entry->may_be_unmoved && (gone || answer->ch_code == CH_ACCESS_DENIED)) {
         entry->may_be_unmoved = false;
         drop_statement(entry);
         return;
     }
     /* A policy that we may not drop must not keep its entry's place in the pool. */
-    gone = gone || (entry->n_dropped == n_databases && answer->ch_code == CH_ACCESS_DENIED);
-    if (gone && ++entry->n_dropped < n_databases + has_own_policies(entry)) {
+    gone = gone || (entry->n_dropped == n_places && answer->ch_code == CH_ACCESS_DENIED);
+    if (gone && ++entry->n_dropped < n_places + has_own_policies(entry)) {
         drop_statement(entry);
         return;
     }
@@ -329,18 +334,19 @@ static void drop_policies(struct entry *entry)
 static void drop_statement(struct entry *entry)
 {
     struct scratch_pool *pool = entry->pool;
-    if (entry->n_dropped == mirror_databases(entry->graph)) {
+    if (entry->n_dropped == places_of(entry)) {
         drop_policies(entry);
-        return;
+    } else if (entry->graph->n_views && entry->n_dropped < mirror_databases(entry->graph)) {
+        char *database =
+            mirror_database(entry->graph, pool->database, entry->name, entry->n_dropped);
+        entry->request = ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
+                                "DROP DATABASE IF EXISTS %i", database);
+        free(database);
+    } else {
+        const char *home = entry->home && !entry->may_be_unmoved ? entry->home : pool->database;
+        entry->request = ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
+                                "DROP TABLE IF EXISTS %t", home, entry->name);
     }
-    const char *home = entry->home && !entry->may_be_unmoved ? entry->home : pool->database;
-    char *database = mirror_database(entry->graph, home, entry->name, entry->n_dropped);
-    entry->request = entry->graph->n_views
-                         ? ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
-                                  "DROP DATABASE IF EXISTS %i", database)
-                         : ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
-                                  "DROP TABLE IF EXISTS %t", database, entry->name);
-    free(database);
 }
 
 static void entry_drop(struct entry *entry)
@@ -436,20 +442,21 @@ static void entry_make(struct entry *entry, mirror_cb *done)
     struct scratch_pool *pool = entry->pool;
     char **names;
     const struct privacy privacy = privacy_of(entry, &names);
+    const struct privacy of_home = {&entry->home, 1, privacy.account, entry->user, NULL};
     bool has_open_home =
         pool->is_private && entry->home && json_object_get(pool->closed, entry->home) == NULL;
     const struct mirror_params params = {
-        .privacy = has_own_policies(entry) || has_open_home ? &privacy : NULL,
+        .privacy = has_own_policies(entry) ? &privacy : NULL,
+        .home_privacy = has_open_home ? &of_home : NULL,
         .client = pool->client,
         .tables = pool->config.tables,
         .caps = pool->caps,
         .graph = entry->graph,
         .use = entry->use,
-        .database = entry->home ? entry->home : pool->database,
-        .workshop = pool->database,
+        .database = pool->database,
+        .home = entry->home,
         .listed = entry->listed.n ? &entry->listed : NULL,
         .is_trial = entry->listed.is_trial,
-        .is_inbox = entry->home != NULL,
         .name = entry->name,
         .fsync = pool->config.fsync,
         .running = &entry->request,
@@ -513,11 +520,15 @@ static void inbox_made(void *arg, int code, struct error *error, struct view_gra
     entry->owner = NULL;
     if (code == 0 && pool->closing)
         code = error_set(error, CHXA_E_CANCELLED, "the node is stopping");
-    entry->may_be_unmoved = code || now;
+    entry->may_be_unmoved = (code || now) && entry->graph->n_views == 0;
     if (code) {
         give_error(owner, error);
         schedule(pool, owner);
         entry_discard(entry, code);
+    } else if (now && entry->graph->n_views) { /* it may be unable to feed the new ones */
+        error_set(&owner->error, CHXA_E_SCHEMA_CHANGED, "a table or a view was altered meanwhile");
+        schedule(pool, owner);
+        entry_discard(entry, 0);
     } else if (now) {
         view_graph_replace(&owner->graph, now);
         inbox_create(pool, entry->user, owner);
@@ -717,7 +728,7 @@ void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, 
                            scratch_cb *done, void *arg)
 {
     struct borrower *borrower = borrower_new(pool, graph, use, done, arg);
-    assert(graph->n_views == 0);
+    assert(graph->n_views == 0 || listed->n == 0);
     borrower->listed = listed;
     if (borrower->error.code)
         schedule(pool, borrower);
@@ -1129,9 +1140,7 @@ static void orphans_listed(void *arg, const struct ch_answer *answer)
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer);
 
-struct ch_request *scratch_drop_in_use(struct ch_client *client, const struct ch_caps *caps,
-                                       const char *database, const char *name, ch_answer_cb *done,
-                                       void *arg)
+static struct ch_params drop_params_at_once(const struct ch_caps *caps)
 {
     struct ch_params params = {0};
     for (size_t i = 0; i < caps->drop_params.n; i++) {
@@ -1139,10 +1148,30 @@ struct ch_request *scratch_drop_in_use(struct ch_client *client, const struct ch
         ch_params_add(&params, param->name,
                       strstr(param->name, "synchronously") ? "0" : param->value);
     }
+    return params;
+}
+
+struct ch_request *scratch_drop_in_use(struct ch_client *client, const struct ch_caps *caps,
+                                       const char *database, const char *name, ch_answer_cb *done,
+                                       void *arg)
+{
+    struct ch_params params = drop_params_at_once(caps);
     struct ch_request *request =
         ch_run(client, &params, done, arg, "DROP TABLE IF EXISTS %t", database, name);
     ch_params_clear(&params);
     return request;
+}
+
+/* True if one of the leftovers is an inbox that feeds this database of a mirror. */
+static bool is_fed(const struct scratch_pool *pool, const char *database)
+{
+    const char *name = database + strlen(pool->database) + 1;
+    for (size_t i = 0; i < ch_row_count(pool->starting.leftovers); i++) {
+        const char *inbox = ch_text(pool->starting.leftovers, i, 1);
+        if (*inbox && chxa_has_prefix(name, inbox) && strchr("_", name[strlen(inbox)]))
+            return true;
+    }
+    return false;
 }
 
 static void drop_next_leftover(struct scratch_pool *pool)
@@ -1161,11 +1190,14 @@ static void drop_next_leftover(struct scratch_pool *pool)
         bool is_table = scratch_owns(name);
         if (!is_table && !mirror_owns(pool->database, name))
             continue;
+        struct ch_params at_once = drop_params_at_once(pool->caps);
         pool->starting.request =
-            is_table ? ch_run(pool->client, &pool->caps->drop_params, leftover_dropped, pool,
-                              "DROP TABLE IF EXISTS %t", pool->database, name)
-                     : ch_run(pool->client, &pool->caps->drop_params, leftover_dropped, pool,
-                              "DROP DATABASE IF EXISTS %i", name);
+            is_table
+                ? ch_run(pool->client, &pool->caps->drop_params, leftover_dropped, pool,
+                         "DROP TABLE IF EXISTS %t", pool->database, name)
+                : ch_run(pool->client, is_fed(pool, name) ? &at_once : &pool->caps->drop_params,
+                         leftover_dropped, pool, "DROP DATABASE IF EXISTS %i", name);
+        ch_params_clear(&at_once);
         return;
     }
     if (!pool->is_private) {

@@ -96,7 +96,7 @@ bool scratch_pool_is_private(const struct scratch_pool *pool);
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, enum scratch_use use,
                      scratch_cb *done, void *arg);
-/* Lends an inbox (inbox.h) in that user's database, for a graph without views. listed: no columns for a
+/* Lends an inbox (inbox.h) in that user's database, with a mirror of the views that it feeds. listed: no columns for a
  * full inbox; it must live until the callback. The rules above hold for it, but a lent inbox does not
  * count against tables_max, because its write may wait for another table. Up to tables_max inboxes
  * stay idle, for rows_idle_ms, and none is replaced in advance. Errors as above. */

@@ -45,6 +45,12 @@ static bool is_same_token(const struct side *a, const struct side *b)
            (is_function ? strncasecmp : strncmp)(text_of(a), text_of(b), bytes_of(a)) == 0;
 }
 
+static bool is_unquoted(const struct side *a, const struct side *b)
+{
+    return a->token.kind == TOKEN_QUOTED && b->token.kind == TOKEN_WORD &&
+           bytes_of(a) == bytes_of(b) + 2 && memcmp(text_of(a) + 1, text_of(b), bytes_of(b)) == 0;
+}
+
 /* True for a name before a dot that is `database`; with `prefix`, that begins so. */
 static bool is_database(struct side *side, const char *database, bool prefix)
 {
@@ -78,6 +84,7 @@ bool sql_same(const char *original, const char *copy, const struct sql_sameness 
         if (a.token.kind == TOKEN_ERROR || b.token.kind == TOKEN_ERROR)
             return strcmp(original + a.lexer.pos, copy + b.lexer.pos) == 0;
         if (is_same_token(&a, &b) || is_qualified_string(&a, &b, rules->database) ||
+            (rules->may_unquote && is_unquoted(&a, &b)) ||
             (is_before(&a, '.') && is_database(&b, rules->mirror, true)))
             advance(&a);
         else if (is_database(&b, rules->database, false) || is_database(&b, rules->mirror, true))

@@ -17,6 +17,7 @@ struct sql_sameness {
     /* A database whose name begins so stands for one of the original's; or NULL. */
     const char *mirror;
     bool may_add_settings; /* the copy may end with more of them */
+    bool may_unquote;      /* we have put names into the original, in backticks */
 };
 
 bool sql_same(const char *original, const char *copy, const struct sql_sameness *rules);

@@ -18,7 +18,7 @@ _numbers = itertools.count(1)
 
 
 def story_inbox(world, fault):
-    """Each table gets two statements, each twice. A view reads from one, so its rows are copied out of the inbox."""
+    """Each table gets two statements, each twice. A SELECT feeds the view of one, and VALUES are copied to it."""
     run, engine = next(_numbers), world.engine
     view, xid, first = engine.table(f"inbox_view{run}"), f"inbox:{run}", run * 20
     engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY a AS SELECT a FROM {min(world.tables)}")
@@ -27,6 +27,9 @@ def story_inbox(world, fault):
         world.begin(xid)
         for table, half in itertools.product(sorted(world.tables) * 2, (first, first + 10)):
             statement = f"INSERT INTO {table} SELECT toDate('2024-01-01'), number + {half}, 'x' FROM numbers(10)"
+            if half != first:
+                values = ", ".join(f"('2024-01-01', (SELECT {half + n}), 'x')" for n in range(10))
+                statement = f"INSERT INTO {table} VALUES {values}"
             write_id = f"{table}{half}".replace("`", "")
             world.life.call(operator.methodcaller("write", xid, statement, write_id=write_id)).ok()
         world.end(xid, first, "commit")

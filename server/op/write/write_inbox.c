@@ -4,12 +4,17 @@
  */
 #include "op/write/write_private.h"
 
+#include "base/clock.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_denial.h"
 #include "op/write/job/write_claims.h"
 #include "op/write/write_names.h"
+#include "op/write/write_state.h"
+#include "proto/member.h"
+#include "scratch/privacy.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -57,15 +62,98 @@ static void go_to_scratch(struct coord_write *write)
     op_goto(&write->op, write->forward ? write_turn : write_scratch);
 }
 
+/* ---- feeding the views ---- */
+
+constexpr uint64_t UNFED_MS = 60'000;
+constexpr size_t UNFED_MAX = 10'000;
+
+static bool feeds(const struct coord_write *write)
+{
+    return write->inbox->is_full && write->graph->n_views;
+}
+
+/* Returns how many tables the caller's statement fills. */
+static size_t n_copies(const struct coord_write *write)
+{
+    return feeds(write) ? n_filled(write) : 1;
+}
+
+static char *unfed_key(const struct coord_write *write)
+{
+    return mem_printf("%s %s", write->graph->shape, write->caller->user);
+}
+
+/* True if a row policy is on the views' source, or on the inbox in its place. Those on other tables apply
+ * as in a direct INSERT. */
+static bool has_policy(const struct coord_write *write)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    const json_t *policies = json_array_get(write->rules, RULES_POLICIES);
+    for (size_t i = 0; i < json_array_size(policies); i++)
+        if (view_policy_covers(json_array_get(policies, i), table->database, table->table) ||
+            view_policy_covers(json_array_get(policies, i), write->inbox->database, NULL))
+            return true;
+    return false;
+}
+
+/* True if the inbox should feed the views. A substitute for the table would lack its seal. */
+static bool may_feed(const struct coord_write *write)
+{
+    const struct coord *coord = write->op.coord;
+    const struct ch_table *table = &write->graph->tables[0];
+    if (!write->inbox->may_feed || write->rules == NULL || write->replaying || write->is_trial ||
+        write_has_previews(write) || has_policy(write) ||
+        (table->n_disks == 0 && write->repeat.use != SCRATCH_PLAIN))
+        return false;
+    char *key = unfed_key(write);
+    bool has_failed = (int64_t)clock_monotonic_ms() < member_number(coord->writes->unfed, key);
+    free(key);
+    return !has_failed && inbox_can_feed(write->graph);
+}
+
+/* Runs the step "inbox" again, for a plain one. So do the next writes of this kind, for a while. */
+static void give_up_feeding(struct coord_write *write, const struct error *why)
+{
+    struct coord *coord = write->op.coord;
+    struct write_inbox *inbox = write->inbox;
+    char *key = unfed_key(write);
+    log_info("the rows for a table with views take a detour through chxad", "xid=%s error=\"%s\"",
+             write->op.xid, error_message(why));
+    if (json_object_size(coord->writes->unfed) == UNFED_MAX)
+        json_object_clear(coord->writes->unfed);
+    uint64_t until_ms = clock_monotonic_ms() + UNFED_MS;
+    json_object_set_new_nocheck(coord->writes->unfed, key, json_integer((json_int_t)until_ms));
+    free(key);
+    if (inbox->table)
+        scratch_retire(coord->pool, inbox->table, NULL);
+    inbox->table = NULL;
+    inbox->may_feed = inbox->is_full = false;
+    op_goto(&write->op, write_inbox);
+}
+
+/* True if the views were kept from the inbox or from their tables. The caller may lack SELECT on their own
+ * database, or may have been created again since we closed it. */
+static bool is_feeding_denied(const struct coord_write *write, const struct ch_answer *answer)
+{
+    const char *text = error_message(answer->error);
+    /* The view's own database has that name too, whatever was denied. */
+    const char *name = strstr(text, write->inbox->table->name);
+    const char *view = strstr(text, "while pushing to view");
+    bool is_ours = answer->ch_code == CH_ACCESS_DENIED && name && (view == NULL || name < view);
+    return feeds(write) && (is_ours || strstr(text, PRIVACY_REFUSAL));
+}
+
 /* ---- inbox ---- */
 
 /* Checks that nobody has changed the inbox. This also starts to watch its folder, so that a part
  * from elsewhere is noticed. */
 static void check_work(struct op *op)
 {
-    struct scratch *table = ((struct coord_write *)op)->inbox->table;
-    if (!scratch_is_untouched(op->coord->pool, table))
-        op->work_code = scratch_tampered(table, "changed", &op->work_error);
+    const struct coord_write *write = (struct coord_write *)op;
+    struct scratch *tables = write->inbox->table;
+    for (size_t i = 0; i < n_copies(write) && op->work_code == 0; i++)
+        if (!scratch_is_untouched(op->coord->pool, &tables[i]))
+            op->work_code = scratch_tampered(&tables[i], "changed", &op->work_error);
 }
 
 /* Goes on if the inbox is untouched, and otherwise retries with another one. Its user may have
@@ -86,7 +174,9 @@ static void inbox_lent(void *arg, int code, struct error *error, struct scratch 
 {
     struct coord_write *write = arg;
     write->inbox->table = table;
-    if (code)
+    if (code && feeds(write))
+        give_up_feeding(write, error);
+    else if (code)
         op_next_or_end(&write->op, code, error);
     else
         op_blocking(&write->op, check_work, checked);
@@ -103,10 +193,12 @@ void write_inbox(struct op *op)
     }
     if (write_gave_up(write) || write_mutators_end_step(write))
         return;
+    if (write->graph->n_views)
+        inbox->is_full = may_feed(write);
     struct ch_table table;
     ch_table_copy(&write->graph->tables[0], &table);
     struct view_graph *alone = view_graph_alone(&table);
-    scratch_acquire_inbox(op->coord->pool, alone, write->caller->user,
+    scratch_acquire_inbox(op->coord->pool, feeds(write) ? write->graph : alone, write->caller->user,
                           inbox->is_full ? &none : &inbox->listed, write_claims_of_inbox(write),
                           inbox_lent, write);
     view_graph_release(alone);
@@ -138,6 +230,14 @@ static const struct ch_param *forbidden_setting(const struct ch_caps *caps,
     return found;
 }
 
+static bool is_missing(const struct coord_write *write, const struct ch_answer *answer)
+{
+    bool is = false;
+    for (size_t i = 0; i < n_copies(write); i++)
+        is |= scratch_is_missing(&write->inbox->table[i], answer);
+    return is;
+}
+
 static int read_refusal(const struct coord_write *write, const struct ch_answer *answer,
                         struct error *error)
 {
@@ -148,7 +248,7 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
                          user, text);
     if (is_about_inbox(write->inbox, answer))
         return write_inbox_refuse(write, error);
-    if (scratch_is_missing(write->inbox->table, answer))
+    if (is_missing(write, answer))
         return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                          "somebody has dropped the scratch table %s.%s: try again",
                          write->inbox->table->database, write->inbox->table->name);
@@ -183,7 +283,9 @@ static void filled(void *arg, const struct ch_answer *answer)
         mem_replace(&inbox->running, NULL);
     if (write_gave_up(write))
         return;
-    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED && is_feeding_denied(write, answer)) {
+        give_up_feeding(write, answer->error);
+    } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
         op_end(op, read_refusal(write, answer, &op->error));
     } else if (answer->code) { /* the inbox is dropped, so for the client nothing has happened */
         op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));

@@ -10,6 +10,9 @@
  * A full inbox becomes the write's scratch table. For a plain one, the other steps see the INSERT in
  * `query` (insert_of) and get their body from inbox_read.c. That INSERT runs with the node's account.
  * So it has none of the caller's text but the parsed names of columns, and settings only as parameters.
+ *
+ * A table with views is planned and checked for a plain inbox. The step "inbox" then tries a full one
+ * that feeds the views, and goes back to the plan if ClickHouse will not have that.
  */
 #ifndef CHXA_OP_WRITE_WRITE_INBOX_H
 #define CHXA_OP_WRITE_WRITE_INBOX_H
@@ -23,6 +26,8 @@ struct write_inbox {
     bool is_wish;   /* without the grant, the write goes on without an inbox */
     char *occasion; /* which value needs it, for a refusal; or NULL */
     bool is_full;
+    /* Only the views keep it from being full. Its statement has no body, so it can run again. */
+    bool may_feed;
     bool keeps_order;    /* the caller's statement gets one thread for its blocks */
     bool may_lose_order; /* it should, as in a direct INSERT, but a constraint forbids that */
     bool was_collected;  /* the filler was asked to collect the rows for a batch */

@@ -100,8 +100,10 @@ static void replace_previews(const struct own_rows *rows, struct error *error)
 
 void write_name_tables(const struct coord_write *write, struct error *error)
 {
-    if (write->inbox && write->inbox->table)
-        replace_table_name(write->inbox->table, &write->graph->tables[0], error);
+    const struct write_inbox *inbox = write->inbox;
+    for (size_t i = inbox && inbox->is_full ? n_filled(write) : 1;
+         inbox && inbox->table && i-- > 0;)
+        replace_table_name(&inbox->table[i], &write->graph->tables[i], error);
     for (size_t i = 0; i < TEXT_COUNT; i++)
         if (write->renamed[i])
             replace_previews(write->renamed[i], error);

@@ -243,12 +243,13 @@ static void settle_settings(struct coord_write *write)
     write->settings = all;
 }
 
-static void use_kind(struct coord_write *write, bool is_full)
+static void use_kind(struct coord_write *write, bool can_be_full)
 {
     struct op *op = &write->op;
     struct write_inbox *inbox = write->inbox;
     const struct ch_table *table = &write->graph->tables[0];
-    inbox->is_full = is_full;
+    inbox->may_feed = can_be_full;
+    bool is_full = inbox->is_full = can_be_full && write->graph->n_views == 0;
     settle_settings(write);
     bool has_blocks = write_blocks_are_plain(write);
     bool needs_query =
@@ -281,9 +282,8 @@ static void columns_told(void *arg, int code, struct error *error)
 }
 
 /* Decides whether the inbox is full or plain. A full one needs a caller who may insert into all
- * columns, because its parts reach the target as they are. A table with views gets a plain one:
- * views in the inbox's database would run with the caller's rights, or lend out those of their
- * definer. So does one whose seal would change its parts. */
+ * columns, because its parts reach the target as they are. A table whose seal would change its parts
+ * gets a plain one. So does a table with views, unless the step "inbox" can feed them. */
 void write_inbox_kind(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -299,8 +299,8 @@ void write_inbox_kind(struct op *op)
     const char *clauses = write->query + head->target_end;
     bool has_list = memchr(clauses, '(', head->source_begin - head->target_end) != NULL;
     const struct ch_table *table = &write->graph->tables[0];
-    if (write->graph->n_views || table->route || write_must_not_combine(write) ||
-        seal_of(table, &op->coord->caps) == SEAL_COLUMN)
+    if ((write->graph->n_views && head->source != INSERT_SELECT) || table->route ||
+        write_must_not_combine(write) || seal_of(table, &op->coord->caps) == SEAL_COLUMN)
         use_kind(write, false);
     else if (!has_list || access_insert(write->caller, &all_columns, columns_told, write))
         use_kind(write, true);

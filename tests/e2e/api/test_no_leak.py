@@ -96,7 +96,8 @@ def audit(client):
 WAYS = {
     "inbox": lambda client: fill_inbox(client, "guarded"),
     "inbox of a twin": lambda client: fill_inbox(client, "twin"),
-    "plain inbox": lambda client: fill_inbox(client, "source"),
+    "inbox that feeds a view": lambda client: fill_inbox(client, "source"),
+    "plain inbox": lambda client: client.write("x", "INSERT INTO dbleak.source VALUES (4, (SELECT 'own'))").ok(),
     "audit of a twin": audit,
 }
 

@@ -85,9 +85,10 @@ def outcome(reply, engine, tables):
     return re.findall(rb"Code: \d+", reply.body)[:1], rows
 
 
-@pytest.mark.parametrize("has_view", [False, True])
+@pytest.mark.parametrize(("has_view", "user"), [(False, "ann"), (True, "ann"), (True, "twin")])
 @pytest.mark.slow
-def test_as_a_direct_insert(only_26, engine, start_node, has_view):
+def test_as_a_direct_insert(only_26, engine, start_node, has_view, user):
+    """The inbox of twin feeds the view. That of ann cannot, because she may not read it."""
     node = start_node(engine, "sqlite", scratch_rows_idle_ms=5000)
     names = {"src": make_source(engine), "file": literal(str(file_of(engine.server, "rows.csv", b"1,1.50,2\n")))}
     n_stored = 0
@@ -97,7 +98,7 @@ def test_as_a_direct_insert(only_26, engine, start_node, has_view):
             text, body, parameters = (*case, *(b"", {})[len(case) - 1 :])
             statement = f"INSERT INTO {tables[0]} {text.format(**names)}"
             direct, staged = (
-                outcome(insert(way, engine, node, statement, body, user="ann", **parameters), engine, tables)
+                outcome(insert(way, engine, node, statement, body, user=user, **parameters), engine, tables)
                 for way in ("direct", "writes")
             )
             assert staged == direct, statement
