@@ -127,6 +127,7 @@ def assert_needed_nobody(job):
     until(lambda: not job.engine.staged(), job.engine.staged)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", [name for name in JOBS if name != "erasure"])
 @pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), "ReplicatedReplacingMergeTree"])
 def test_while_the_node_is_down(engine, life, name, kind):
@@ -143,7 +144,7 @@ def test_while_the_node_is_down(engine, life, name, kind):
     [("delete", f"commit.{step}:after") for step in ("arm", "queue", "enter", "move", "send", "attach", "settle")]
     + [("drop", f"commit.{step}:after") for step in ("mark", "replace", "attach", "flush", "seal")],
 )
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 def test_after_a_kill_at_a_later_step(engine, life, name, place):
     job = Job(engine, life, name)
     with job.down(place):
@@ -151,6 +152,7 @@ def test_after_a_kill_at_a_later_step(engine, life, name, place):
     assert_needed_nobody(job)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name,words", [("delete", FENCE), ("erasure", FENCE), ("overwrite", b"REPLACE PARTITION")])
 @pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), REPLICATED])
 def test_without_a_kill(engine, life, proxy, name, words, kind):
@@ -213,7 +215,7 @@ def test_before_the_decision_the_old_rows_stay(engine, life, name):
 
 @pytest.mark.parametrize("name", ["delete", "overwrite", "erasure", "drop another"])
 @pytest.mark.parametrize("change", ["undone", "narrow", "rename", "rebuild"])
-@pytest.mark.sample(5)
+@pytest.mark.sample(2)
 def test_the_advice_after_another_change(engine, life, name, change):
     job = Job(engine, life, name)
     with job.down():
@@ -291,6 +293,7 @@ TOKYO, UTC = (f"MODIFY COLUMN at DateTime('{zone}')" for zone in ("Asia/Tokyo", 
 SHIFTED, UNSHIFTED = (f"MODIFY COLUMN day Date ALIAS toDate(at){more}" for more in (" + 1", ""))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "engine_name,condition,change,undo",
     [

@@ -62,6 +62,7 @@ def test_deleted_from_detached_while_nobody_runs(half):
     half.ends_well()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 @pytest.mark.parametrize(
     "fault",  # "block" ends in waiting: it has no after

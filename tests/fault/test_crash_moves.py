@@ -48,6 +48,7 @@ def give_up_when_blocked(client, xid):
     assert client.get(xid)["heuristic"] == "hazard"
 
 
+@pytest.mark.sample(2)
 @one_node
 @pytest.mark.parametrize(
     "removal,place,left",
@@ -67,6 +68,7 @@ def test_the_new_row_stays(life, engine, removal, place, left):  # noqa: F811
     assert (keys(engine, inbox), keys(engine, archive)) == (left, [1])
 
 
+@pytest.mark.sample(2)
 @one_node
 @pytest.mark.parametrize(
     "removal,place,added,left",
@@ -85,6 +87,7 @@ def test_other_rows_do_not_stop_it(life, engine, removal, place, added, left):  
     assert (keys(engine, inbox), keys(engine, archive)) == (left, [1])
 
 
+@pytest.mark.sample(2)
 @one_node
 @pytest.mark.parametrize("kind", ["ReplacingMergeTree", "ReplicatedReplacingMergeTree('/moves/{database}', 'r')"])
 @pytest.mark.parametrize("upserts", [False, True])

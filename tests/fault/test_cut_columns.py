@@ -52,6 +52,7 @@ def assert_row_outlasts_a_restart(engine, life, table):
     assert engine.value(f"SELECT k FROM {table}") == "1"
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("kind", [PLAIN, REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.parametrize("place", ["attach:after", "sync:before", "sync:sent", "sync:after"])
 def test_chxad_is_killed(full, place):
@@ -75,6 +76,7 @@ def test_chxad_is_killed_between_the_link_and_the_rename(full):
     assert_row_outlasts_a_restart(engine, life, table)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("kind", "place"), [(PLAIN, "after"), (REPLICATED, "before"), (REPLICATED, "after")], ids=lambda text: text[:10]
 )

@@ -71,6 +71,7 @@ def test_a_restart_of_clickhouse_alone_loses_no_part(own, store, home, attached)
     half.life.stop()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
 @pytest.mark.parametrize("machine,back_early", [(False, True), (True, True), (True, False)])
 def test_the_partitions_are_detached_over_a_restart(own, store, home, machine, back_early):
@@ -180,6 +181,7 @@ def test_attached_and_dropped(engine, store, home):
     half.life.stop()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
 @pytest.mark.parametrize("lost", ["disk", "journal", "files"])
 def test_the_journal_is_lost(engine, store, home, lost):

@@ -39,6 +39,7 @@ def other(lab, engine_name, folder):
 REPLICATED = "ENGINE = ReplicatedMergeTree('/tables/resolve%d', '{replica}') PARTITION BY toYYYYMM(d) ORDER BY a"
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "engine_name,store_name,replicated",
     [("18.16", "zookeeper", False), ("18.16", "zookeeper", True), ("26.12", "zookeeper", False), ("26.12", "zookeeper", True)],
@@ -71,6 +72,7 @@ def test_owner_returns_with_parts_in_detached(engine, store, replicated, other, 
         n2.stop()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.parametrize("restarted", [False, True])
@@ -187,6 +189,7 @@ def test_restored_rows_get_the_whole_retention(engine, store, home):
     assert ages[f"{half.xid}:restored"] != ages[half.xid]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite"), ("18.16", "zookeeper")])
 @pytest.mark.parametrize("place", ["create:before", "write:sent", "drop:after"])
 def test_killed_in_the_second_round_of_a_conversion(engine, store, home, place):

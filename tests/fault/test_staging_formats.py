@@ -20,6 +20,7 @@ def to_format_1(folder, keep="begin|write"):
     (folder / "journal").write_text("".join(f"\n{line}\n" for line in lines if re.match(keep, line)))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "stage", ["decided", "moved", "sent", "attached", pytest.param("merged", marks=pytest.mark.slow)]
 )

@@ -262,6 +262,7 @@ def test_a_sink_is_its_users(clients, xid):
     olga.request("DELETE", f"/v1/sinks/{sink}").fails("WRONG_STATE")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     "statement, body",
     [
@@ -340,6 +341,7 @@ def test_a_revoked_right_ends_after_the_documented_time(guarded, clients, xid):
         assert alice.commit(xid).ok()["rows"] == 1
 
 
+@pytest.mark.slow
 def test_a_write_costs_no_question(guarded, clients, xid):
     """What was allowed is remembered."""
     inserts = "SELECT value FROM system.events WHERE event = 'InsertQuery'"
@@ -492,6 +494,7 @@ def test_who_was_refused_stays_out_while_clickhouse_is_away(guarded, clients, xi
         alice.rollback(xid).fails("CLICKHOUSE_UNAVAILABLE")
 
 
+@pytest.mark.slow
 def test_the_nodes_own_password_was_changed(guarded, only_18, node, xid):
     """That is no fault of the rows: clients try again, and are told what to mend."""
     client = Client(node.url, headers=basic(*SERVICE))
@@ -503,6 +506,7 @@ def test_the_nodes_own_password_was_changed(guarded, only_18, node, xid):
     assert client.commit(xid).ok()["rows"] == 1
 
 
+@pytest.mark.slow
 def test_strangers_are_asked_for_last(guarded, only_26, clients, node, xid):
     """ClickHouse hangs, and each question takes its time: who was let in before does not wait behind all of theirs."""
     alice = clients["alice"]
@@ -582,6 +586,7 @@ def test_no_password_in_the_log(clients, node, xid):
     assert "topsecret" not in log and PASSWORDS["alice"] not in log
 
 
+@pytest.mark.slow
 def test_the_page_in_a_browser(guarded, node, clients, xid):
     """Another user's forms do nothing, unless it is an operator; what another site's page sends does nothing."""
     alice = clients["alice"]

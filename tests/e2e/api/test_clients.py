@@ -20,6 +20,7 @@ def test_curl(engine, node):
     assert seen["summary_rows"] == 1
 
 
+@pytest.mark.slow
 def test_node(engine, node, only_26):
     seen = run(["node", "client.mjs"], node_client(), node, engine)
     check(seen, 10_006, engine)

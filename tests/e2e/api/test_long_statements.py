@@ -55,6 +55,7 @@ def said(command, folder=None):
     return subprocess.run([*map(str, command)], cwd=folder, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
+@pytest.mark.slow
 def test_real_clients(engine, start_node, start_balancer, table):
     node = start_node(engine, "sqlite", implicit_transactions="true")
     impatient = "1h", f"{TIMEOUT_SECONDS}s"

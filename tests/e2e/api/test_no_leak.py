@@ -122,6 +122,7 @@ def assert_takes_no_parts(run, table, why="Tables have different"):
         assert re.search(f"{why}|Not enough privileges", answer), answer
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
 def test_a_table_in_the_own_database_lends_nothing(serve, start_node, shape):
     engine = guarded_shop(serve, shape)
@@ -147,6 +148,7 @@ def test_a_table_in_the_own_database_lends_nothing(serve, start_node, shape):
     client.rollback("chxad_dry").ok()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
 def test_a_preview_lends_nothing_and_a_limited_user_gets_none(serve, start_node, shape):
     engine = guarded_shop(serve, shape)
@@ -217,6 +219,7 @@ class SlowAtDryRuns(servers.Chxad):
         return {**super().environment(), "CHXA_FAULT": "freeze.rehearse:after:delay=3000"}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("shape", ["keyed", "descending"])
 def test_the_dry_run_of_a_delete_stays_empty(serve, start_node, shape):
     engine = guarded_shop(serve, SHAPES[shape])
@@ -351,6 +354,7 @@ def limited(node):
     return set(re.findall(r"(\w+) \(limited", check["message"])), advised
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", ALIKE)
 def test_a_wildcard_is_told_from_a_name(serve, start_node, name):
     engine = serve(f"alike-{name}", readers_xml({name: ALIKE[name]}))
@@ -432,6 +436,7 @@ def test_a_policy_on_a_system_table_refuses_writes(serve, start_node):
     assert engine.value("SELECT count() FROM dbleak.t") == str(len(HARMLESS))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree('/blinded/{uuid}', 'r')"])
 @pytest.mark.parametrize("removal", ["TRUNCATE TABLE dbleak.t", "DELETE FROM dbleak.t WHERE k > 0"])

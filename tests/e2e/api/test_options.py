@@ -198,6 +198,7 @@ def check_of_transaction(at, option):
         assert at.client.request("DELETE", at.client.path(implicit["xid"])).status == 200
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("port", "place"), ENTRANCES)
 def test_every_option_at_every_entrance(engine, start_native, port, place):  # noqa: F811

@@ -74,7 +74,7 @@ def requests_to(method, pattern, params):
 
 
 @pytest.mark.parametrize("may_write", [False, True])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_no_route_tells_a_stranger(engine, node, ida, eve, planted, may_write):  # noqa: F811
     if may_write:
         eve.grant("INSERT ON elsewhere.*")

@@ -140,6 +140,7 @@ def test_a_transaction(engine, client, page, browser):
 # ---- forms ----
 
 
+@pytest.mark.slow
 @each
 def test_an_operator_ends_a_transaction(engine, client, page, browser):
     table = engine.make("clicks", COLUMNS, DEFINITION)

@@ -115,6 +115,7 @@ def test_values_change_only_on_request(engine, client, table, page, browser):  #
     assert engine.rows(f"SELECT v FROM {table} ORDER BY k") == [["5"], ["41248"], ["41248"]]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "old, new, fits, misfits",
     [
@@ -150,6 +151,7 @@ def test_a_value_on_another_shard(shards):
     assert shards.counts("t_local") == [1, 1]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "statement, removal, left",
     [
@@ -250,6 +252,7 @@ def test_530_commits_are_tried_again(engine, start_node, table, browser):  # noq
     assert engine.rows(f"SELECT count(), min(v) FROM {table} FINAL") == [["10", "520"]]
 
 
+@pytest.mark.slow
 def test_buttons_behind_a_balancer(start_shards, start_balancer, browser, tmp_path):  # noqa: F811
     shards = start_shards(forward="true")
     shards.make("t", "k UInt32")
@@ -331,6 +334,7 @@ def test_a_shared_command_can_be_pasted(engine, node, client, table):
     assert engine.rows(f"SELECT v FROM {table}") == [["9"]]
 
 
+@pytest.mark.slow
 def test_a_transaction_is_found(engine, node, client, table, page, browser):  # noqa: F811
     logs = engine.make("web-logs", COLUMNS, DEFINITION)
     client.prepared("load-17", logs, b"1\t1\n", sink="shipper", epoch=1)

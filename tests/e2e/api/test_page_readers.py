@@ -56,6 +56,7 @@ def buttons(browser):  # noqa: F811
     return browser.run("[...document.querySelectorAll('.end button')].map(e => e.value)")
 
 
+@pytest.mark.slow
 def test_a_dead_node_looks_idle_to_nobody(start, visit, browser):  # noqa: F811
     shards, table = start()
     one, two = shards.nodes
@@ -80,6 +81,7 @@ def test_a_dead_node_looks_idle_to_nobody(start, visit, browser):  # noqa: F811
     Tool(one.url)("commit", "x0", "x1")
 
 
+@pytest.mark.slow
 def test_each_is_offered_what_they_may_do(start, visit, browser):  # noqa: F811
     shards, table = start()
     node, ann = shards.nodes[0], Client(shards.nodes[0].url, headers=login("ann"))
@@ -167,6 +169,7 @@ def test_a_group_has_one_user(start, visit, browser):  # noqa: F811
     shards.client.rollback("x4").ok()
 
 
+@pytest.mark.slow
 def test_a_search_finds_what_is_being_written(start, visit):
     shards, table = start()
     one, two = shards.nodes
@@ -214,6 +217,7 @@ def test_another_node_knows_of_a_waiting_commit(start, visit):
     until(lambda: shards.client.get("x")["state"] == "Committed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [HAProxy, pytest.param(Nginx, marks=pytest.mark.slow)])
 def test_a_backlog_on_two_nodes_behind_a_balancer(start, start_balancer, visit, browser, kind):  # noqa: F811
     shards, table = start(forward="true")

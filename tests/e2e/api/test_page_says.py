@@ -166,6 +166,7 @@ def test_a_stale_rollback_says_that_it_is_committed(client, table, page, browser
     assert "nothing was done: it is Committed" in text and "0 of 1 done" in text
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "statement, removed",
     [("DELETE FROM {} WHERE k = 1", "the rows of a DELETE"), ("TRUNCATE TABLE {}", "some or all partitions")],

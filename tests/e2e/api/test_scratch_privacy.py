@@ -37,6 +37,7 @@ def send(tenants: Tenants, statement: str, rows: bytes = b"") -> Any:
     return insert("writes", tenants.engine, tenants.node, statement, rows, user="ann")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("tenants", ["", OLD_HABITS], indirect=True, ids=["usual", "strict"])
 def test_only_the_account_and_the_owner_read_them(tenants: Tenants) -> None:
     plain = tenants.engine.table("plain")

@@ -178,6 +178,7 @@ class TestClients:
         client.commit(xid).ok()
         assert engine.count(table) == 20
 
+    @pytest.mark.slow
     def test_the_port_under_strangers(self, engine, table, start_node, authority, xid):
         """Some hundred handshakes that never end, and plain HTTP: clients are served all the time."""
         node = start_node(engine, "sqlite", **with_certificate(authority.issue()))

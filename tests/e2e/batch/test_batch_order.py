@@ -47,6 +47,7 @@ def assert_updated(shards):
     assert shards.engines[0].value(f"SELECT countIf(v = 2) FROM {shards.table('t')} FINAL") == str(N_UPDATES)
 
 
+@pytest.mark.sample(2)
 @parallel
 @pytest.mark.parametrize(
     ("name", "login", "clause"),
@@ -67,6 +68,7 @@ def test_a_batch(shards, bodies, name, login, clause):
     assert_updated(shards)
 
 
+@pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("name", ["t_local", "t"])
 def test_a_body_that_a_client_has_joined(shards, bodies, name):
@@ -76,6 +78,7 @@ def test_a_body_that_a_client_has_joined(shards, bodies, name):
     assert_updated(shards)
 
 
+@pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("name", ["t_local", "t"])
 def test_values_that_run_with_the_users_login(shards, bodies, name):
@@ -104,6 +107,7 @@ def add_view(shards):
     shards.servers[0].query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}")
 
 
+@pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("login", ["free", "default"])
 def test_native_blocks_for_a_table_with_a_view(shards, login):
@@ -130,6 +134,7 @@ def test_a_query_has_one_thread_where_a_view_would_leave_it_one(shards):
     assert shards.engines[0].rows(f"SELECT v FROM {table} ORDER BY k") == [["4"], ["4"], ["1"], ["1"]]
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="25.8")
 @pytest.mark.usefixtures("only_26")
 def test_a_view_overrides_the_threads_that_a_request_asks_for(shards):

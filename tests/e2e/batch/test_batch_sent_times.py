@@ -54,6 +54,7 @@ TEXT_FORMATS = (
 DECOYS = ["1", '","at":1,"', "a\tat=1", "1,2\n3,4,5", "[1,{"]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 4))])
 def test_a_text_is_batched_just_if_no_row_gets_the_default(engine, client, xid, seed):

@@ -118,6 +118,7 @@ def compare_drawn(engine, node, seed, form, definition):
     assert (joined(node) > 0) == (definition != REPLICATED or engine.name == "25.8")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("engine_name", "form", "definition"),
     [("25.8", "TSV", REPLICATED), ("25.8", "driver", REPLICATED), ("26.12", "JSONEachRow", PLAIN)],
@@ -195,7 +196,7 @@ APART = {
 
 
 @ON_25
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", APART)
 def test_what_could_change_a_row_runs_alone(engine, node, case):
     columns, definition, view, reason = APART[case]

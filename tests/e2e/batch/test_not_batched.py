@@ -21,6 +21,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_more_parts_than_the_limit_are_merged(only_26, engine, store_name, start_node, xid):
     client = Client(start_node(engine, store_name, parts_per_partition_max=LIMIT).url)

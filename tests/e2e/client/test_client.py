@@ -146,6 +146,7 @@ def test_sink_entry(opened, engine, table, xid):
     call("sink_recover", sink, 6, 10000, f"{xid}-2").fails("ROLLED_BACK")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_node_restarted_in_between(opened, node, engine, table, xid):
     """A node killed after prepare: the commit waits for it, and finishes."""
@@ -296,6 +297,7 @@ def test_under_valgrind(node, engine, table, xid):
     assert engine.count(table) == 6000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way, step", [("up", 333), ("down", 222)])
 @pytest.mark.sample(1)
 def test_cut_anywhere(driver, engine_name, engine, table, start_node, xid, way, step):
@@ -379,6 +381,7 @@ def pair(engine_name, start_pair):
     return engines, nodes
 
 
+@pytest.mark.slow
 def test_two_nodes(pair, driver, xid):
     """Spread by round robin, pinned to the owner, found through the other node, recovered at both."""
     (one, two), (n1, n2) = pair

@@ -274,6 +274,7 @@ def test_options_are_checked(make):
         sink.open(pending_max=pending_max).fails("INVALID_REQUEST")
 
 
+@pytest.mark.slow
 def test_the_server_is_away(engine, node, client, make):
     """A snapshot that fails because nobody answers is repeated and goes on where it stopped; so is a notify."""
     sink = make(deadline_ms=8000)

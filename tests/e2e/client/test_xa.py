@@ -330,6 +330,7 @@ def test_the_tm_is_killed_at_each_step(table, engine, info, client, when):
     assert states <= {"Committed", "Aborted", "Initialized"}, states
 
 
+@pytest.mark.slow
 def test_the_node_is_killed(node, tm, table, engine, info):
     """Trouble is XAER_RMFAIL, and the same call again succeeds once the node is back."""
     tm.ok("close")
@@ -360,6 +361,7 @@ def test_the_node_is_killed(node, tm, table, engine, info):
     assert engine.rows(f"SELECT key FROM {table} ORDER BY key") == [[str(k)] for k in (0, 1, 2, 10, 11, 12)]
 
 
+@pytest.mark.slow
 def test_a_blocked_commit(tm, table, engine, client):
     """ClickHouse refuses a part of a branch: decided, not finished, never taken for rolled back."""
     work(tm, table, "g")
@@ -372,6 +374,7 @@ def test_a_blocked_commit(tm, table, engine, client):
     assert engine.count(table) == 3
 
 
+@pytest.mark.slow
 def test_a_commit_blocked_before_its_decision(tm, table, engine, client):
     """The table is away: nothing is visible, and the branch can still be rolled back."""
     work(tm, table, "g")
@@ -383,6 +386,7 @@ def test_a_commit_blocked_before_its_decision(tm, table, engine, client):
     assert engine.count(engine.table("away")) == 0
 
 
+@pytest.mark.slow
 def test_an_operator_rolled_it_back(tm, table, engine, client):
     work(tm, table, "g")
     tm.ok("prepare", "g", "b", "0")
@@ -445,6 +449,7 @@ def blocked(tm, engine, gtrid, *tables):
     assert tm("commit", gtrid, "b", "TMNOWAIT") == "XA_RETRY"
 
 
+@pytest.mark.slow
 def test_an_operator_gave_rows_up(tm, table, engine, client, info):
     """Heuristic codes are kept until xa_forget, for every TM that asks, and a scan of all lists them."""
     blocked(tm, engine, "some", table, engine.make("t2", COLUMNS, DEFINITION))
@@ -489,6 +494,7 @@ def pair(start_pair):
     return engine, one, two, engine.make("t", COLUMNS, DEFINITION)
 
 
+@pytest.mark.slow
 def test_the_successor_asks_another_node(pair):
     """Recovery through whichever node answers; the owner does the work, once it is there."""
     engine, one, two, table = pair

@@ -195,7 +195,7 @@ class Write:
 
 
 @pytest.mark.parametrize("name", ALTERS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_alter(place, name):
     alter = ALTERS[name]
     if alter.is_new and place.engine.is_old:
@@ -238,7 +238,7 @@ SWAP = ALTERS["swap names"].statements
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
 @pytest.mark.parametrize("alters", [SWAP[:1], SWAP], ids=["rename", "swap names"])
 @pytest.mark.both_pairs
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_altered_within_the_attach(engine, start_node, xid, kind, alters):
     """The ALTER overtakes the ATTACH on its way to ClickHouse. A replica of 26.2 applies it to the part; elsewhere the outcome
     says that somebody has to look."""

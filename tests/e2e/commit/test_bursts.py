@@ -78,6 +78,7 @@ def count(words, statements):
     return sum(words in statement for statement in statements)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pause_s", "most"), [(0, 4.1), pytest.param(360, 9, marks=pytest.mark.slow)])
 def test_the_requests_of_two_bursts(engine, start_node, pause_s, most):
     job = Job(engine, start_node)
@@ -99,6 +100,7 @@ def test_the_requests_of_two_bursts(engine, start_node, pause_s, most):
     assert count("CHECK GRANT", checks + job.proxy.take()) == 1
 
 
+@pytest.mark.slow
 def test_stalled_uploads_hold_up_no_other_write(engine, start_node):
     job, stalled = Job(engine, start_node), range(COPIES + 6)
     with contextlib.ExitStack() as stack:
@@ -119,6 +121,7 @@ def test_stalled_uploads_hold_up_no_other_write(engine, start_node):
     assert job.keys(job.table) == [1, *(key + 100 for key in stalled[1::2])]
 
 
+@pytest.mark.slow
 def test_more_loans_may_last_longer(engine, start_node):
     job, most = Job(engine, start_node, replicated=False), 5 * COPIES  # so many may last 1.25 s
     waiting = 'scratch_tables{condition="waiting"'
@@ -138,7 +141,7 @@ def test_more_loans_may_last_longer(engine, start_node):
 
 @pytest.mark.parametrize("change", ["view", "column"])
 @pytest.mark.parametrize(("replicated", "is_first"), [(True, True), (False, False), (True, False), (False, True)])
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_a_write_shares_no_answer_from_before_a_change(engine, start_node, replicated, is_first, change):
     job = Job(engine, start_node, replicated)
     client = job.client

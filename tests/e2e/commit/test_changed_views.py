@@ -62,6 +62,7 @@ def test_a_retired_view_and_its_undrop(engine, node, client, xid, live):
     assert engine.count(engine.table("d")) == 1
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "migration,kept",
     [(f"{RETIRE} SYNC", 1), (f"{RETIRE}; {WIDEN}", 3), ("RENAME TABLE {db}.d TO {db}.d_old; " + RETIRE + "_old", 1)],
@@ -90,6 +91,7 @@ def test_an_operator_converts_the_rest(engine, client, xid, live):
     assert_committed(engine, client, xid)
 
 
+@pytest.mark.slow
 def test_it_is_retired_after_the_conversion(engine, start_node, xid, live):
     with contextlib.closing(Proxy(engine.server.http_port, b"`e` ATTACH PART", lambda: run(engine, RETIRE))) as proxy:
         client = Client(start_node(engine, "sqlite", clickhouse=proxy.url).url)
@@ -108,6 +110,7 @@ def test_an_overwrite_of_the_views(engine, node, live):
     assert_committed(engine, client, xid)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "away,back",
     [
@@ -158,6 +161,7 @@ def test_shards(shards):
     assert shards.counts("e_local") == [1, 1]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("then", ["repaired", "dropped everywhere"])
 def test_a_view_is_dropped_on_one_replica(start_shards, then):
     shards = start_shards(n_shards=1, n_replicas=2)

@@ -64,6 +64,7 @@ class Job:
             assert int(self.engine.value(f"SELECT sum(n) FROM {table}")) == rows
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", TABLES)
 def test_a_checkpoint(engine, start_node, case):
     shape, steady, after_a_pause = TABLES[case]
@@ -117,6 +118,7 @@ def test_long_mutations_are_read_once(engine, start_node):
     job.has(4)
 
 
+@pytest.mark.slow
 def test_many_parts_are_counted_once_until_others_fill_the_partition(engine, start_node):
     def add_parts(count):
         by_row = "max_block_size = 1, min_insert_block_size_rows = 1"

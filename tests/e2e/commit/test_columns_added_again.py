@@ -33,6 +33,7 @@ def rows(engine, table):
     return engine.query(f"SELECT k, v FROM {table} ORDER BY k").split()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "clause,kind,way_out",
     [("plain", "Int32", "convert"), ("replicated", "Int32", "again"), ("replicated", "Int64", "convert")],
@@ -89,6 +90,7 @@ def test_a_drop_before_the_write_does_not_count(engine, client, xid, clause):
     assert rows(engine, table) == ["1", "0", "3", "3"]
 
 
+@pytest.mark.slow
 def test_one_of_two_shards(shards):
     shards.client.prepared("x", shards.make("t", "k UInt8, v Int32"), b"2\t2\n3\t3\n")
     local = shards.table("t_local")

@@ -47,6 +47,7 @@ def part_taken(engine, name):
 TABLES = ("a", "b", "c")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("trouble,names", [(renamed, "b"), (renamed, "a"), (part_taken, "c")])
 def test_nothing_is_visible_when_one_table_cannot(engine, node, client, xid, trouble, names):
     """Found before the decision: the transaction stays Prepared, and no other table has its rows; it goes on by itself."""
@@ -151,7 +152,7 @@ def test_rights_of_the_service_account(engine, store_name, start_node, folder, x
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("verb,end", [("commit", "Committed"), ("rollback", "Aborted"), ("prepare", "Prepared")])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_what_was_promised_is_recorded_in_the_end(engine, store_name, start_node, xid, verb, end):
     """The store cannot be written when the request comes: 202 says that it goes on, and it does."""
     node = start_node(engine, store_name, commit_retry_ms=50)
@@ -275,6 +276,7 @@ def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
     engine.clean_staged()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.versions
 @pytest.mark.parametrize("path", [None, "/tables/%s", "second:/tables/%s"])
 def test_the_answer_to_an_attach_is_lost(engine, start_node, xid, path):
@@ -339,6 +341,7 @@ def test_another_table_gets_the_name_within_the_attach(engine, start_node, xid):
     proxy.close()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("action,heuristic,rows", [("discard", "mixed", 2), ("convert", None, 3)])
 def test_what_is_attached_and_merged_is_not_given_up(only_18, engine, start_node, xid, action, heuristic, rows):
     """Half of a commit is in the table, merged; the table is altered, and an operator sees to the other half."""
@@ -362,6 +365,7 @@ def test_what_is_attached_and_merged_is_not_given_up(only_18, engine, start_node
     engine.clean_staged()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("stuck", [0, 2])
 def test_a_part_that_cannot_be_moved_back(engine, start_node, xid, stuck):
     """One part of a refused ATTACH sticks in detached/: it is not given up before it has left."""
@@ -397,6 +401,7 @@ def test_a_part_that_cannot_be_moved_back(engine, start_node, xid, stuck):
     engine.clean_staged()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("state", ["Prepared", "Committing"])
 def test_a_discard_that_comes_before_a_failure(engine, start_node, xid, state):

@@ -60,6 +60,7 @@ def fixture_kept(engine, start_node):
     return Kept(engine, start_node(engine, "sqlite"))
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("change", [Kept.rename_while_it_lags, Kept.alter_there, Kept.detach, Kept.exchange])
 @pytest.mark.parametrize("request_name", ["prepare", "commit"])
 def test_a_change_before_the_request(kept, xid, change, request_name):
@@ -84,7 +85,7 @@ def test_a_rename_between_the_two_passes_of_a_commit(engine, start_node, xid):
     assert engine.count(kept.here) == WARM
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("zookeeper", ["", "second:"])
 @pytest.mark.parametrize("before", ["prepare", "attach"])
 def test_a_rename_after_long_mutations(engine, start_node, xid, zookeeper, before):

@@ -59,6 +59,7 @@ MIGRATIONS = {  # the statements, and the values that the tables must end with
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("migration", MIGRATIONS)
 def test_the_commit_feeds_the_views_of_now(engine, client, xid, migration):
     statements, expected = MIGRATIONS[migration]
@@ -70,6 +71,7 @@ def test_the_commit_feeds_the_views_of_now(engine, client, xid, migration):
     until(lambda: not engine.staged(), engine.staged)
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_replicated_tables_and_a_restart(engine, node, client, xid):
     clause = f"ENGINE = ReplicatedMergeTree('/new/{engine.name}/{{database}}/{{table}}', 'r') ORDER BY k"
@@ -80,6 +82,7 @@ def test_replicated_tables_and_a_restart(engine, node, client, xid):
     assert [values(engine, name) for name in ("t", "d", "new")] == [[1, 3], [10, 30], [101, 103]]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("database", ["Atomic", "Memory"])
 def test_the_first_view_is_in_another_database(engine, client, xid, database):
@@ -124,6 +127,7 @@ HARMLESS = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind,change", [("Replicated", "new"), *(("", change) for change in HARMLESS)])
 def test_an_unchanged_view_keeps_the_order_of_its_rows(engine, client, xid, kind, change):
     place = f"('/new/{engine.name}/{{database}}/{{table}}', 'r')" if kind else ""
@@ -149,6 +153,7 @@ ORDERED = {  # the engine of `latest`, and the query of its view before and afte
 }
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "order,way_out", [("by the engine", "convert"), ("by the engine", "write again"), ("by the query", "convert")]
 )
@@ -183,6 +188,7 @@ def test_an_altered_view_of_sums_and_a_new_one_of_last_values(engine, client, xi
     assert [values(engine, name) for name in ("sums", "new")] == [[70], [101, 104]]
 
 
+@pytest.mark.slow
 def test_an_unchanged_view_keeps_its_rows_on_shards(shards):
     table = shards.make("t", "k UInt8, v Int32")
     for engine in shards.engines:
@@ -196,6 +202,7 @@ def test_an_unchanged_view_keeps_its_rows_on_shards(shards):
     assert [values(engine, name) for engine in shards.engines for name in ("mv", "new")] == [[20], [102], [30], [103]]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("source,expected", [("t", 102), ("d", 120)])
 def test_an_unchanged_view_keeps_what_it_has_looked_up(engine, client, xid, source, expected):
     """A new view behind it gets the same rows as its table."""
@@ -250,6 +257,7 @@ SOURCES = {  # whose parts lack rows or values of the INSERT
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "source,way_out", [("Null", "convert"), ("Summing", "write again"), ("Summing", "convert"), ("EPHEMERAL", "undo")]
 )
@@ -344,6 +352,7 @@ def test_a_view_that_is_altered_and_altered_back_before_the_prepare(engine, clie
     assert "materialized view" in client.prepare(xid).fails("SCHEMA_CHANGED").error["message"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["MergeTree", "SummingMergeTree"])
 def test_shards(shards, kind):
     table = shards.make("t", "k UInt8, v Int32", engine=kind)

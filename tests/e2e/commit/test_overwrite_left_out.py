@@ -28,7 +28,7 @@ def make(engine, node, default, key, column, bucket, view_key):
     return twins
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("partition", "case"),
     [

@@ -29,6 +29,7 @@ def guarded(lab, home):
     server.kill()
 
 
+@pytest.mark.slow
 def test_rights_and_limits(guarded, start_node):
     node = start_node(guarded, "sqlite", clickhouse_user="node")
     ann, bob = (Client(node.url, headers={"X-ClickHouse-User": name}) for name in ("ann", "bob"))

@@ -59,6 +59,7 @@ def test_rows_of_another_source_stay(engine, client, tables, how):
     assert [held(engine, table) for table in tables] == [old(1, 2)] * 4
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.own_account  # the only one that may overwrite on 24.8
 def test_what_makes_another_source_harmless(engine, node, tables):

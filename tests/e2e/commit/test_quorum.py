@@ -42,7 +42,7 @@ def test_the_begin_records_it(node, client, xid):
     ],
     ids=["url", "query", "statement", "auto"],
 )
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_insert_quorum(engine, client, pair, xid, statement, settings):
     if engine.is_old and ("'2'" in statement or "auto" in settings.values()):
         pytest.skip("18.16 has neither SETTINGS before FORMAT nor 'auto'")

@@ -25,6 +25,7 @@ def add_view(engine, source, name="daily", where="1"):
     return table
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["chxa_overwrite = '1'", "chxa_delete = 'day = 1'"])
 def test_an_empty_source_in_sql(engine, node, removal):
@@ -165,6 +166,7 @@ def test_a_partition_whose_rows_are_all_deleted(engine, node):
     assert set(held(engine, table)) == set(old(2, 3))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("begin_with", ["BEGIN", "BEGIN TRANSACTION SETTINGS chxa_batch = 1"])
 def test_views(engine, node, begin_with):
     table, log, session = make(engine, "t"), make(engine, "log"), Session(node, user="admin")

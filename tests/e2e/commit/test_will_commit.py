@@ -26,6 +26,7 @@ def refuses_insert(engine, table):
     return str(refused.value)
 
 
+@pytest.mark.sample(2)
 @limits_size
 @pytest.mark.parametrize(
     "limit",

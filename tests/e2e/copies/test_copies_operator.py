@@ -75,6 +75,7 @@ def test_offers_and_covered_parts_are_no_finding(pair):  # noqa: F811
     assert finding["kind"] == "missing_node" and "abandon" not in finding["mend"]
 
 
+@pytest.mark.slow
 def test_a_lost_copy_returns_only_by_force(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]
@@ -99,6 +100,7 @@ def test_a_lost_copy_returns_only_by_force(pair):  # noqa: F811
     until(lambda: other.engine.staged() == ["lost"], other.engine.staged)
 
 
+@pytest.mark.slow
 def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]
@@ -137,6 +139,7 @@ def test_a_commit_that_is_blocked_at_a_stand_in_continues_by_itself(pair, cure):
     pair.has(ROWS, 0 if cure == "the owner returns" else 1)
 
 
+@pytest.mark.slow
 def test_a_copy_without_table_and_owner_is_set_aside_when_that_is_retired(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     owner.engine.query("SYSTEM STOP REPLICATED SENDS")

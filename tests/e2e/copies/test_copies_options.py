@@ -77,6 +77,7 @@ def test_over_http(pair):  # noqa: F811
         assert copies_of(owner.client, reply.headers["X-Chxa-Transaction"]) == expected
 
 
+@pytest.mark.slow
 def test_on_the_native_port(pair, home):  # noqa: F811
     owner = pair[0]
     restart(owner, native_listen="127.0.0.1:0", clickhouse_native=owner.server.address, implicit_transactions="true")
@@ -96,6 +97,7 @@ def test_on_the_native_port(pair, home):  # noqa: F811
     pair.has(2, 1)
 
 
+@pytest.mark.slow
 def test_the_doctor(pair):  # noqa: F811
     owner, shards = pair[0], pair.shards
     lonely = f"ReplicatedMergeTree('/lonely/{shards.database}', 'r')"

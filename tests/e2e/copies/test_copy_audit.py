@@ -60,6 +60,7 @@ def test_a_copy_that_loses_one_file_is_made_again(pair):  # noqa: F811
     commits_without_its_owner(pair)
 
 
+@pytest.mark.slow
 def test_rows_that_were_prepared_with_one_copy_get_their_second(pair):  # noqa: F811
     pair.unlock(1)
     assert pair.prepared("x", copies_min=1)["copy"] is None

@@ -74,6 +74,7 @@ def test_a_restored_copy_gives_only_its_sound_parts(pair):  # noqa: F811
     until(lambda: f"lost/t-{xid}/{part.name}/data.bin" in other.engine.staged())
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["returns", "is dropped"])
 def test_a_damaged_part_is_not_offered(pair, fate):  # noqa: F811
@@ -104,6 +105,7 @@ def test_a_damaged_part_is_not_offered(pair, fate):  # noqa: F811
         pair.is_clean(1)
 
 
+@pytest.mark.slow
 def test_the_sound_side_makes_up_for_the_other(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     old = pair.prepared("x")["copy"]["id"]

@@ -97,6 +97,7 @@ def test_prepared_rows_leave_a_server_without_zookeeper(pair):  # noqa: F811
     until(lambda: pair.gone.engine.count(table) == 1)
 
 
+@pytest.mark.slow
 def test_an_owner_without_its_lock(pair):  # noqa: F811
     """Without copies. Prepared rows are never given up."""
     table, first, second = pair.make(), pair.gone.client, pair.survivor.client
@@ -131,6 +132,7 @@ def test_a_transaction_that_has_read_does_not_move(pair):  # noqa: F811
     move(second, "read").fails("WRONG_STATE")
 
 
+@pytest.mark.slow
 def test_many_writers_move_it_at_once(pair):  # noqa: F811
     """Each starts a stand-in. The later ones find that the transaction has moved, and must leave it alone."""
     table, second, xids = pair.make(), pair.survivor.client, [f"x{n}" for n in range(10)]

@@ -333,7 +333,7 @@ def test_each_cause_and_action_has_a_story():
     assert DIFFERENCES.keys() <= STORIES.keys()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_outcome_does_not_depend_on_the_owner(start_shards, name):

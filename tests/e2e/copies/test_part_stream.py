@@ -146,6 +146,7 @@ def test_parts_arrive_as_they_are_and_remember_each_structure(nodes):
     assert "the column second is gone" in to_branch(member, xid, "check").error["message"]
 
 
+@pytest.mark.slow
 def test_a_refused_stream_leaves_nothing(nodes):
     owner, member = nodes.clients
     owner.begin("x").ok(201)

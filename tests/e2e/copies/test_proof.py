@@ -70,6 +70,7 @@ def str_of(listed):
     return "\n".join(record["why"] for record in listed)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("empty_part", ["stays", "is dropped", "is merged"])
 @pytest.mark.parametrize("n_replicas", [2, 3])
@@ -108,6 +109,7 @@ def test_an_offer_that_comes_after_the_empty_part_proves_nothing(start_machines,
     replicas.is_clean(keeper.place)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["restored", "restored alone", "queue emptied", "detached"])
 def test_an_empty_queue_proves_nothing(pair, fate):  # noqa: F811
@@ -176,6 +178,7 @@ def test_a_copy_ends_by_itself_on_proof(pair, fate):  # noqa: F811
     assert other.client.get(copy)["state"] == "Committed"
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("owner_is_lost", [False, True])
 def test_rows_that_were_moved_keep_their_copy_until_they_arrive(pair, owner_is_lost):  # noqa: F811
@@ -206,6 +209,7 @@ DELETES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("way", DELETES)
 def test_deleted_rows_do_not_come_back_unasked(pair, way):  # noqa: F811
@@ -226,6 +230,7 @@ def test_deleted_rows_do_not_come_back_unasked(pair, way):  # noqa: F811
     assert other.engine.count(pair.table) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("engine", "final"), [("Replacing", "1\t-1"), ("Collapsing", "")])
 def test_lost_rows_do_not_overtake_newer_ones_unasked(start_machines, engine, final):
@@ -255,6 +260,7 @@ def test_lost_rows_do_not_overtake_newer_ones_unasked(start_machines, engine, fi
         assert other.engine.value(f"SELECT * FROM {table} FINAL") == final
 
 
+@pytest.mark.slow
 def test_a_copy_whose_tables_are_created_again_everywhere_moves_to_lost(pair):  # noqa: F811
     copy = committed_alone(pair)["id"]
     for table in (pair.table, pair.sums):
@@ -265,6 +271,7 @@ def test_a_copy_whose_tables_are_created_again_everywhere_moves_to_lost(pair):  
     assert pair.seen(1) == (0, 0, 0)
 
 
+@pytest.mark.slow
 def test_a_copy_that_its_commit_has_given_up_stays_until_that_has_ended(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     copy = pair.prepared("x")["copy"]["id"]

@@ -144,6 +144,7 @@ def test_an_owner_that_dies_while_it_attaches(start_machines, fate):
     replicas.has(ROWS, 1)
 
 
+@pytest.mark.slow
 def test_the_youngest_replica_is_dropped_on_keeper(start_machines):
     """There, the drop leaves the pzxid of the table's replicas at the creation of this one."""
     replicas = Replicas(start_machines(1, 2, like_keeper=True, commit_retry_ms=100, attach_parts_max=1))
@@ -162,6 +163,7 @@ def test_the_youngest_replica_is_dropped_on_keeper(start_machines):
     replicas.has(ROWS, 0)
 
 
+@pytest.mark.slow
 def test_an_owner_that_wakes_up_keeps_its_parts_until_its_replica_has_the_rows(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
@@ -197,6 +199,7 @@ def commit_without_clickhouse(owner, other, xid):
     owner.node.start_clock()
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("trouble", ["ClickHouse is down", "the disk is empty"])
 def test_an_owner_that_cannot_attach_picks_its_copy(start_machines, trouble):
@@ -236,6 +239,7 @@ def test_an_idle_transaction_of_a_lost_node_times_out(start_machines):
     assert replicas.seen(1) == (ROWS,) * 3
 
 
+@pytest.mark.slow
 def test_a_commit_after_an_alter_waits_for_a_quorum_instead(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
@@ -374,6 +378,7 @@ def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     assert pair.seen(1) == (0, 0, 0)
 
 
+@pytest.mark.slow
 def test_a_copy_whose_table_is_dropped_moves_to_lost(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     other.engine.query("SYSTEM STOP FETCHES")

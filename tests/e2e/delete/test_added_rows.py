@@ -32,6 +32,7 @@ JOBS = {
 }
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", JOBS)
 @pytest.mark.parametrize(
     "kind,port", [(REPLICATED, "http"), pytest.param(PLAIN, "native", marks=pytest.mark.slow)], ids=["http", "native"]
@@ -89,6 +90,7 @@ def test_rows_that_stay_do_not_stop_it(inbox: Inbox, name: str, day: int) -> Non
     assert inbox.keys() == [["2"], ["1", "3"]]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("restarts", ["after the read", "after the prepare"])
 def test_a_restart(inbox: Inbox, restarts: str) -> None:
     node, database = inbox.node, inbox.engine.database
@@ -162,6 +164,7 @@ def test_a_row_at_another_replica(start_shards) -> None:
     until(lambda: shards.counts("archive_local") + shards.counts("inbox_local") == [2, 2, 0, 0])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", [DELETE, "TRUNCATE inbox_local ON CLUSTER 'all'"], ids=["delete", "truncate"])
 def test_a_row_at_any_shard(start_shards, removal: str) -> None:
     shards = start_shards(connect=days.deleter)

@@ -32,6 +32,7 @@ class Unhurried(Recorder):
         return super().passed(way, data, source, to)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind, n_statements", [(REPLICATED, 29), (PLAIN, 26)])
 def test_the_statements_of_a_small_reload(engine, eraser, start_node, kind, n_statements):
     """The cheapest run counts, because a merge may meet the others."""

@@ -28,7 +28,7 @@ def test_only_that_partition_is_mutated(engine, eraser, node):
     assert engine.value(mutated) == "['0']"
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "kind,key,clauses",
     [

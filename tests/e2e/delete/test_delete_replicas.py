@@ -158,6 +158,7 @@ def test_a_setting_waits_for_a_replica_only_while_that_is_active(start_machines,
     assert held(machines[0].engine, pair.table) == {(1, 1): 3}
 
 
+@pytest.mark.sample(1)
 @whole
 @pytest.mark.parametrize("fields,settings", [({}, {"insert_quorum": 2}), ({"copies": 2, "copies_min": 2}, {})])
 def test_a_quorum_beside_such_a_setting_waits_on(pair, fields, settings):

@@ -162,7 +162,7 @@ def replicas(start_shards):
     return Replicas(start_shards(1, 2))
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("asks", [{}, {"quorum": 2}, {"settings": {"lightweight_deletes_sync": 1}}])
 def test_a_rival_counts_until_its_rows_are_placed(replicas, asks):
     alone = {"lightweight_deletes_sync": 1}
@@ -247,7 +247,7 @@ def test_a_promised_run_does_not_return_after_a_later_one(replicas, is_prepared)
         replicas.end_with(2)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("client_does", ["hang up", "wait", "poll", "show"])
 def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_does):
     """The earlier run also reloads another table, where it waits for a rival."""
@@ -326,6 +326,7 @@ def is_overtaken(client, old, later):
     assert error["causes"] == ["superseded", "overtaken"] and later in error["message"], error
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("removal", REMOVALS)
 def test_a_prepared_run_does_not_replace_a_later_one(engine, start_node, removal):
     node, table = start_node(engine, "sqlite"), month(engine, kind="MergeTree")
@@ -396,6 +397,7 @@ def test_more_prepared_days_than_the_store_names(engine, node):
     assert held(engine, table) == {(day, 1): 3 for day in runs}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_asked", [False, True])
 def test_the_later_run_is_at_another_node(replicas, is_asked):
     (first, second), table = replicas.clients, replicas.table

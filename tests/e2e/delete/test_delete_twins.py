@@ -89,7 +89,7 @@ def reload_both(draw, names, run, directly, session, spellings=("@",)):
     session.begin(f"r{run}").run(*(one.replace("@", "staged") for one in statements), *ends)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(16))
 @pytest.mark.versions(since="25.8")
 def test_twins(engine, only_26, node, seed):

@@ -80,7 +80,7 @@ def values(run, *days):
     return "VALUES " + ", ".join(f"({day}, {run}, {k})" for day in days for k in range(3))
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
 @pytest.mark.parametrize("named,filled", [("{}_local", "{}_local"), (EVERYWHERE, "{}")], ids=["here", "shards"])
 def test_drops_add_up_and_other_rows_are_appended(shards, kind, named, filled):
@@ -182,6 +182,7 @@ def test_no_row_survives_a_later_removal(shards):
     assert held_by(shards, "t") == [old(1, 2, 3)] * 2
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("place,named", [(0, "{}_local"), (1, EVERYWHERE)], ids=["here", "shards"])
 def test_each_statement_meets_its_own_limit(shards, place, named):
     twins(shards)

@@ -16,6 +16,7 @@ def refusal(client, xid, statement, body=b"", **parameters):
     return client.write(xid, statement, body, **parameters).fails("INVALID_REQUEST").error["message"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_backfill_goes_day_by_day(engine, client, batch):

@@ -30,6 +30,7 @@ def rows(inbox: Inbox, name: str = "inbox") -> str:
     return inbox.engine.value(f"SELECT arraySort(groupArray((day, k))) FROM {inbox.engine.table(name)}")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("port", ["http", "native"])
 def test_a_removal_without_a_read_takes_no_later_row(engine, start_native, port: str) -> None:
     inbox = Inbox(engine, start_native(), REPLICATED if port == "http" else PLAIN, port)
@@ -79,6 +80,7 @@ def test_an_option_replaces_whatever_is_there_unless_the_job_has_read_it(inbox: 
     assert inbox.keys() == [["9"], []]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", [PLAIN, REPLICATED, "ReplacingMergeTree"])
 def test_a_reload_beside_a_writer_of_another_day(engine, start_native, kind: str) -> None:
     """Both days are in one partition. In a ReplacingMergeTree, a merge also combines rows of the reload."""
@@ -130,6 +132,7 @@ def test_rows_that_merges_have_combined(engine, start_native) -> None:
     inbox.job.fails("COMMIT", *ADDED)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize(
     "kind, condition, later",
@@ -152,6 +155,7 @@ def test_a_later_row_that_is_not_merged_yet(inbox: Inbox, kind: str, condition: 
     assert inbox.engine.count(table) == 3
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("n_rows", [1, LARGE])
 @pytest.mark.parametrize("kind", ["SummingMergeTree", "ReplacingMergeTree"])
@@ -168,6 +172,7 @@ def test_a_reload_by_its_key_beside_merges_of_its_rows(inbox: Inbox, kind: str, 
     assert inbox.engine.value(f"SELECT arraySort(groupArray(n)) FROM {table}") == "[5,9]"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 def test_a_large_reload_that_outlasts_the_old_parts(engine, start_native, kind: str) -> None:
@@ -209,6 +214,7 @@ def test_a_large_delete_notices_any_change_of_its_rows(inbox: Inbox) -> None:
     assert inbox.engine.count(inbox.engine.table("tasks")) == 1
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("n_rows", [1, LARGE])
 def test_a_default_that_differs_at_each_read(inbox: Inbox, n_rows: int) -> None:
@@ -312,6 +318,7 @@ def test_an_overwrite_brings_no_deleted_row_back(inbox: Inbox) -> None:
     assert inbox.keys() == [["1"], []]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", [TRUNCATE, DROP, DELETE], ids=["truncate", "drop", "delete"])
 def test_two_runs_of_a_move(inbox: Inbox, removal: str) -> None:
     other = inbox.session()
@@ -323,6 +330,7 @@ def test_two_runs_of_a_move(inbox: Inbox, removal: str) -> None:
     assert inbox.keys() == [[], ["1"]]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", ["TRUNCATE t", "DELETE FROM t WHERE k = 1", "DELETE FROM t WHERE n > 0"])
 def test_another_move_takes_an_older_version(inbox: Inbox, removal: str) -> None:
     """FINAL gives the same rows, as after a merge."""
@@ -349,6 +357,7 @@ def test_another_move_takes_a_row_that_final_hides(inbox: Inbox) -> None:
     assert rows(inbox, "archive") == "[(1,1),(1,2)]"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", [DROP, DELETE], ids=["drop", "delete"])
 def test_moves_of_other_rows_both_commit(inbox: Inbox, removal: str) -> None:
     inbox.add(11, 2)
@@ -471,6 +480,7 @@ def test_on_shards(start_shards) -> None:
     assert (sum(shards.counts("archive_local")), sum(shards.counts("inbox_local"))) == (8, 5)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("n_rows", [1, LARGE])
 def test_an_alter_that_keeps_the_rows(inbox: Inbox, n_rows: int) -> None:
     inbox.engine.make("t", "day UInt8, a UInt8", "ENGINE = MergeTree ORDER BY day")
@@ -482,6 +492,7 @@ def test_an_alter_that_keeps_the_rows(inbox: Inbox, n_rows: int) -> None:
     assert inbox.engine.value(f"SELECT groupArray(day) FROM {inbox.engine.table('t')}") == "[2,2]"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize(
     "kind, sign, kept, cancels",

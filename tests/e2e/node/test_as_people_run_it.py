@@ -107,6 +107,7 @@ def loading(engine, *statements, drops=True):
             other.drop()
 
 
+@pytest.mark.slow
 def test_tables_are_still_loading(own, start_node):
     plain = own.make("plain", COLUMNS, DEFINITION)
     replicated = own.make("replicated", COLUMNS, f"ENGINE = ReplicatedMergeTree('/{own.database}/t', 'r1') ORDER BY k")

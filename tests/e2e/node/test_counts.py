@@ -76,6 +76,7 @@ def least(client, name, work):
     return min(runs, key=lambda run: run.total())
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("writes", (1, WRITES))
 def test_statements(client, xid, warm_table, writes):
     sent = least(
@@ -124,6 +125,7 @@ def store_costs(client, work):
     return {kind: number for kind, number in (now() - before).items() if kind not in ("list", "nodes", "count")}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("writes", (1, WRITES))
 def test_store_operations(client, xid, warm_table, writes):
     """However many writes. cas: there are writes, Prepared and which they are, Committing, Committed."""
@@ -216,6 +218,7 @@ def counted(node, work):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store_name", ("sqlite",))
 @pytest.mark.memory
 def test_system_calls(engine, store_name, start_node, xid):

@@ -40,6 +40,7 @@ def all_sinks(client):
         page = {"page": answer["next"]}
 
 
+@pytest.mark.slow
 @both_stores
 @pytest.mark.parametrize("count", [2000, pytest.param(20_000, marks=pytest.mark.slow)])
 def test_names_cost_a_round_nothing(node, store_name, count):
@@ -66,6 +67,7 @@ def test_names_cost_a_round_nothing(node, store_name, count):
     assert client.sink(names[0]).ok()["checkpoint"]
 
 
+@pytest.mark.slow
 @both_stores
 def test_a_retired_sink_goes_when_it_is_due(engine, store_name, start_node):
     node = start_node(engine, store_name, sink_retention_ms=1000)

@@ -23,6 +23,7 @@ def recover_fully(client, xids):
     until(lambda: client.recover("s", 2, xids).ok((200, 202))["complete"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_altered", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_while_the_node_of_a_shard_is_away(shards, is_altered):
     """Only the first transaction needs that node."""

@@ -113,7 +113,7 @@ def _held_folders(root):
 
 
 @pytest.mark.parametrize("state", CELLS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_every_cell(engine, client, xid, state):
     """One transaction per cell; the request is sent twice and must have one effect."""
     for number, event in enumerate(EVENTS):
@@ -313,6 +313,7 @@ def test_idle_timeout_aborts_only_what_is_not_prepared(engine, store_name, start
     assert engine.count(table) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.all_pairs
 def test_restart_keeps_what_was_prepared(engine, store_name, start_node, xid):
     """A stop and a start between prepare and commit, and one between begin and write."""

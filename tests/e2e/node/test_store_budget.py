@@ -82,6 +82,7 @@ def test_only_ids_that_nobody_can_ask_for_go_early(engine, store_name, start_nod
     assert keys(engine, table) == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.slow
 @both_stores
 def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start_node):
     node = start_node(engine, store_name, **EAGER)
@@ -102,6 +103,7 @@ def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start
     assert client.get(again.xid).ok()["repeats"]["writes"][0]["earlier"] == job.xid
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("token", [False, True])
 def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_node, token):
     node = start_node(engine, "zookeeper", **EAGER)
@@ -133,6 +135,7 @@ def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_no
     assert keys(engine, table) == list(range(1, 10))
 
 
+@pytest.mark.slow
 @both_stores
 def test_claims_go_with_their_ids_whatever_their_partitions(engine, store_name, start_node):
     """No partition gets a window of later blocks, but the table does."""
@@ -151,6 +154,7 @@ def test_claims_go_with_their_ids_whatever_their_partitions(engine, store_name, 
     assert keys(engine, table) == list(range(36))
 
 
+@pytest.mark.slow
 def test_a_full_store_takes_no_claims_that_it_could_not_remove(start_shards):
     shards = start_shards(2, 1, store_bytes_max="200kB")
     table, node = shards.make("t", "k UInt32", engine="ReplicatedMergeTree"), shards.nodes[0]

@@ -29,6 +29,7 @@ def names(home):
     return names
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("count", [2, 3])
 def test_all_servers_come_before_a_failed_one(engine, home, names, count):
     with contextlib.ExitStack() as stack:

@@ -60,6 +60,7 @@ def paste(operator, command):
     subprocess.run(["/bin/sh", "-c", command], env=environment, stdin=subprocess.DEVNULL, check=True)
 
 
+@pytest.mark.sample(1)
 @each_kind
 def test_a_rebuilt_table(engine, client, operator, kind):
     for number in 1, 2, 3, 4:
@@ -87,6 +88,7 @@ def test_the_old_table_is_dropped(engine, client, operator):
     assert rows(engine, table) == BOTH
 
 
+@pytest.mark.sample(1)
 @each_kind
 def test_a_renamed_column(engine, client, operator, kind):
     for number in 1, 2, 3:
@@ -121,6 +123,7 @@ def test_a_narrower_type(engine, client, operator):
         assert rows(engine, table) == BOTH
 
 
+@pytest.mark.slow
 def test_a_table_that_is_rebuilt_on_another_shard(shards):
     operator, engine, table = Operator(shards.nodes[0].url), shards.engines[1], shards.table("t_local")
     shards.client.prepared("x", shards.make("t", "k UInt8, v Int32"), b"0\t1\n1\t2\n")
@@ -130,6 +133,7 @@ def test_a_table_that_is_rebuilt_on_another_shard(shards):
     assert shards.counts("t_local") == [1, 1]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removal", [("--delete", "k = 1"), ("--overwrite", "all")], ids=["delete", "overwrite"])
 def test_a_reload_before_its_decision(engine, operator, removal):
     table = make(engine)
@@ -185,6 +189,7 @@ def test_no_command_takes_commits_that_need_other_advice(engine, client, operato
     assert sorted(re.findall("chxa resolve (.*) --convert", operator("list").out)) in (["x0 x1", "x2"], ["x1 x0", "x2"])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("by", ["chxad", "operator"])
 def test_a_running_conversion_is_shown(engine, start_node, by):
     proxy, released = Proxy(engine.server.http_port, b"SELECT count() FROM `chxa`", None), threading.Event()

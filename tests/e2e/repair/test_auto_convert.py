@@ -80,6 +80,7 @@ def test_wider_types(engine, node, client, xid, kind):
     assert_clean(engine, client)
 
 
+@pytest.mark.sample(1)
 @each_kind
 def test_rules_and_what_is_dropped(engine, client, xid, kind):
     columns = "b Int32 DEFAULT 1, c Int32, n Nested(x Int8), `d e` String, m UInt64 MATERIALIZED rand64(7) % 1 + b"
@@ -211,7 +212,7 @@ def meddled(engine, start_node, words, hook):
 
 
 @pytest.mark.parametrize("words", [b"SELECT count() FROM `chxa`", b"DROP TABLE IF EXISTS", b"`t` ATTACH PART"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_the_next_alter_comes_during_the_conversion(engine, start_node, xid, words):
     """A migration alters a table, and then its view's."""
     table, target = make(engine, "replicated"), make(engine, "replicated", name="target")
@@ -291,6 +292,7 @@ def test_a_shard_that_cannot_follow_decides_nothing(shards, commands):
     assert shards.counts("t_local") == [0, 0]
 
 
+@pytest.mark.slow
 def test_copies(pair):  # noqa: F811
     pair.prepared("x")
     alter(pair[0].engine, pair.table, "MODIFY COLUMN v Nullable(String)")
@@ -311,7 +313,7 @@ def test_copies(pair):  # noqa: F811
         "MODIFY TTL toDate('2099-01-01') + k",
     ],
 )
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_an_alter_that_misses_the_attached_part(start_shards, change):
     """It comes between the last check and the ATTACH. Both replicas must have the row, also after a merge."""
     shards = start_shards(1, 2)

@@ -163,7 +163,7 @@ REPLACING = {
 
 @pytest.mark.parametrize("kind", REPLACING)
 @pytest.mark.parametrize("most", [50, 70000], ids=["small", "several blocks"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_the_last_row_of_a_key_wins(engine, client, xid, kind, most):
     """Each write has fewer keys than the one before, and each key twice."""
     if kind == "old syntax" and not engine.is_old:

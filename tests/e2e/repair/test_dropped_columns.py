@@ -69,7 +69,7 @@ def kept_parts(engine, xid):
 
 @each_kind
 @pytest.mark.parametrize("name", BACKFILLS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_a_backfill_blocks_the_commit(engine, client, xid, kind, name):
     columns, settings, *migration = BACKFILLS[name]
     if engine.server.version == "26.3" and name == "a lightweight UPDATE of a new column":

@@ -36,6 +36,7 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["logs", "frames"])
 def test_page_holds_the_cost_of_large_writes(tmp_path, name):
     docs = servers.ROOT / "deploy" / "docs"

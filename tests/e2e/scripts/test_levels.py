@@ -98,6 +98,7 @@ def test_the_commands_of_ci_always_run_their_tests(project):
     assert project.run("full", "--again") == ["quick", "e2e-without"]
 
 
+@pytest.mark.slow
 def test_a_change_ends_only_the_passes_that_it_can_touch(project):
     assert project.run("release") == RELEASE
     touched = {"CHANGELOG.md": [], "deploy/docs/sql.md": ["e2e-without"], "client/java/A.java": ["java"]}

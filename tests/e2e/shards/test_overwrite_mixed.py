@@ -58,6 +58,7 @@ MIXED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", MIXED)
 @pytest.mark.sample(1)
 def test_rows_that_came_through_another_server(shards, case):

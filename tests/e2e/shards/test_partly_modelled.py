@@ -62,6 +62,7 @@ def test_a_clusters_user_that_the_shard_does_not_list(start_shards):
     assert there.query(f"SELECT * FROM {there.table('t')}").split() == ["1", "9"]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_servers_whose_replicas_are_elsewhere(start_shards):
     """Each server's table has a path of its own, and as many replicas as the shard has servers."""

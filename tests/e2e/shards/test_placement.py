@@ -201,6 +201,7 @@ def test_no_shard_converts_times_in_the_session_zone(only_26, twins):
     twins(columns="k Int32, s DateTime", local="k Int64, s DateTime", cluster="all").load(**zone).same()
 
 
+@pytest.mark.slow
 def test_a_shard_converts_its_rows(shards, twins):
     """18.16 converts no rows that it gets from another server."""
 

@@ -146,7 +146,7 @@ ON_THE_SOURCE = {
 }
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("case", ON_THE_SOURCE)
 def test_a_policy_on_the_source(twins, case):
     writer, parameters, *statements = ON_THE_SOURCE[case]
@@ -154,6 +154,7 @@ def test_a_policy_on_the_source(twins, case):
     assert tenants_in(twins.agree(writer, **parameters)) == {"acme"}
 
 
+@pytest.mark.slow
 def test_a_policy_on_a_joined_table(twins):
     twins.run(view(LOOSE_JOIN), policy("dim USING tenant = currentUser() TO acme"))
     assert {row.split("\t")[1] for row in twins.agree("acme")} == {"0", "1", ""}
@@ -220,6 +221,7 @@ def test_a_filter_reads_what_its_transaction_has_written(twins, xid, batch):
     assert f"reads {database}.acl" in answer.error["message"]
 
 
+@pytest.mark.slow
 def test_a_shard_counts_only_those_who_read(twins):
     twins.run(view(ROLLUP), "GRANT etl, analyst TO loader", policy("ev USING 1 TO etl"))
     twins.run(policy("ev USING tenant = 'other' TO analyst", "q"), policy("ev USING 0 TO {link}", "r"))

@@ -124,6 +124,7 @@ def test_a_distributed_table_over_another(start_shards, only_26):
     assert shards.counts("t_local") == [1, 1]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("rows", ["(1), (2)", "(1)", "(2)"], ids=["both", "second", "first"])
 def test_a_token_at_the_node_of_another_shard(start_shards, only_26, rows):

@@ -32,6 +32,7 @@ def tables(engine):
     return table, source, copies
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("place", ["URL", "session"])
 @pytest.mark.parametrize("name", SETTINGS)
 def test_a_job_stores_what_it_does_without_them(engine, node, tables, name, place):

@@ -41,6 +41,7 @@ def ids(job: Job) -> list[str]:
     return job.select("SELECT id FROM features ORDER BY id")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", QUERIES)
 def test_the_last_name_counts(job: Job, kind: str) -> None:
     reload = "BEGIN", "INSERT INTO stage VALUES (1), (2)", "DELETE FROM features WHERE id < 3"

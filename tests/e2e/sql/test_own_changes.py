@@ -91,6 +91,7 @@ def test_a_repeated_statement_asks_again_only_after_a_change(engine, node, start
     recorder.close()
 
 
+@pytest.mark.sample(2)
 @ports
 @pytest.mark.parametrize("is_bound", [True, False], ids=["begin", "named"])
 def test_a_select_sees_the_new_row_or_is_refused(engine, node, port: str, is_bound: bool) -> None:

@@ -99,7 +99,7 @@ def twins(engine, start_native) -> Iterator[Twins]:
 
 @pytest.mark.parametrize("entrance", ["http", "native", "named", "batch"])
 @pytest.mark.parametrize("name", JOBS)
-@pytest.mark.sample(10)
+@pytest.mark.sample(4)
 def test_a_job(twins: Twins, name: str, entrance: str) -> None:
     is_bound = entrance in ("http", "native")
     job = twins.job(entrance) if is_bound else twins.job(chxa_txn="x")

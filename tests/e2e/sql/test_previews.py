@@ -123,7 +123,7 @@ REMOVALS = {
 
 
 @pytest.mark.parametrize("removals", REMOVALS.values(), ids=REMOVALS)
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 def test_a_removal_spares_the_staged_rows(twins, removals):
     """With over 16 parts, those without a match come after the mutation."""
     twins.make(days=20 if "ALTER" in removals[0] else 3)

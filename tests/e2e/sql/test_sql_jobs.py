@@ -129,6 +129,7 @@ def test_reads_of_shards_and_retries_there(start_shards):
 # ---- temporary tables ----
 
 
+@pytest.mark.sample(2)
 @ports
 @pytest.mark.parametrize("user", ["twin", "keeper"])
 def test_a_job_stages_its_rows_in_a_temporary_table(engine, start_native, port, user):
@@ -377,6 +378,7 @@ def test_a_failed_job_runs_again_under_its_id(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([*OLD, 6], [])
 
 
+@pytest.mark.sample(2)
 @ports
 @pytest.mark.parametrize("batch", [0, 1])
 def test_a_token_with_the_same_rows_is_a_retry(shop, port, batch):

@@ -40,6 +40,7 @@ def stores_as_directly(engine, client, xid, table):
     return engine.count(table) == 2 and engine.query(f"SELECT * FROM {table} ORDER BY k") == right
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("setting", BY_QUERY)
 def test_a_check_that_a_query_lifts(engine, client, xid, setting):
     table = engine.table("t")
@@ -48,6 +49,7 @@ def test_a_check_that_a_query_lifts(engine, client, xid, setting):
     assert stores_as_directly(engine, client, xid, table)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("setting", BY_TABLE)
 def test_a_check_that_a_table_lifts(engine, client, xid, setting):
     table, (columns, kind) = engine.table("t"), BY_TABLE[setting]

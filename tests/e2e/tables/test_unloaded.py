@@ -40,6 +40,7 @@ def keys(engine, table):
     return engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("repeats", [{"query_id": "unloaded"}, {"insert_deduplication_token": "one"}, {}], ids=str)
 def test_a_retried_insert_is_stored_once(engine, start_node, repeats):
     table = engine.make("t", COLUMNS, f"{PLAIN} SETTINGS non_replicated_deduplication_window = 9")

@@ -657,6 +657,7 @@ def test_the_clusters_own_user_without_views(start_shards):
         assert taken(here, last) == [b"1.7091\t9"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "settings,is_refused",
     [

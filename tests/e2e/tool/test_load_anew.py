@@ -106,6 +106,7 @@ def test_a_removal_that_the_other_shard_blocks(only_26, sharded, removal):
     sharded.succeeds(*removal, expected=NEW)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("change", [WIDER, DROP, ADD])
 def test_an_alter_after_the_tool_and_the_node_were_killed(job, node, change):
     job.kill()

@@ -64,6 +64,7 @@ def test_the_store_is_full(engine, store_name, start_node, load):
     assert engine.count(engine.table("t")) == 2
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("request_", ["/v1/target", "/writes", "/prepare", "/commit"])
 def test_the_node_is_silent(engine, node, client, load, request_):
     """The node does not get that request until the tool has reacted to the signal."""

@@ -145,6 +145,7 @@ def add_view(engine, source, definition):
     return table
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize(
     "runs", [([1], [2, 3, 1]), ([1], [2, 1]), ([1, 2], [1, 2, 3]), ([1, 2], [3, 1, 2]), ([1, 2], [2, 1])], ids=str

@@ -192,6 +192,7 @@ def test_a_column_list_is_the_same_whatever_surrounds_it(engine, start_native): 
         assert engine.count(table) == 2, retry
 
 
+@pytest.mark.sample(2)
 @pytest.mark.versions(since="26.7")
 @pytest.mark.parametrize("columns", ["(k, n.a)", "(* EXCEPT (at))", "(COLUMNS('^[kn]'))"],
                          ids=["dotted", "except", "pattern"])
@@ -217,6 +218,7 @@ READINGS = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("reading", READINGS)
 def test_the_same_bytes_read_as_other_rows_are_stored(engine, start_native, reading):  # noqa: F811

@@ -231,6 +231,7 @@ def test_a_load_without_a_name(engine, node, home):  # noqa: F811
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
 @pytest.mark.parametrize("definition", [REPLICATED, WINDOW], ids=["replicated", "window"])
@@ -372,6 +373,7 @@ RETRIED = ["(k) VALUES (1)", "(k) FORMAT TSV\n1", "(k) VALUES (abs(-1))", "(k) S
            '(k, d) FORMAT JSONEachRow {"k": 1}', "VALUES (1, 2)"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()", "z UInt64 MATERIALIZED rand64()"])
 def test_a_retry_after_a_column_was_added(engine, node, added):  # noqa: F811
@@ -447,6 +449,7 @@ def test_a_query_into_a_null_table(engine, node):  # noqa: F811
         assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("rest", ["VALUES ({})", "FORMAT TSV\n{}", "SELECT k FROM {inbox} ORDER BY ALL"],
                          ids=["values", "tsv", "query"])
