@@ -1922,6 +1922,9 @@ components:
         not_batched:
           type: string
           description: In a transaction with `batch`, why this write was not batched. For people. Missing in a replay.
+        slow_parsing:
+          type: string
+          description: Why this large write's `LowCardinality` columns were parsed the slow way. For people. Missing in a replay.
     Part:
       type: object
       required: [name, partition_id, rows, bytes, disk, discarded]

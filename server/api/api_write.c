@@ -37,6 +37,8 @@ static void written(void *arg, const struct coord_reply *reply)
     json_object_set_new(json, "replay", json_boolean(reply->replay));
     if (reply->not_batched)
         json_object_set_new(json, "not_batched", json_string(reply->not_batched));
+    if (reply->slow_parsing)
+        json_object_set_new(json, "slow_parsing", json_string(reply->slow_parsing));
     api_answer_json(call, 200, json);
 }
 

@@ -84,11 +84,12 @@ struct coord_reply {
     const char *batched; /* write_id of a batched write, which the prepare stages at the latest */
     uint64_t body_bytes; /* size of that batched write */
     uint64_t rows;       /* its rows, if it has joined unasked; else 0 */
-    const char *not_batched; /* with `batch`: why a write ran by itself; else NULL */
-    bool replay;             /* an earlier request already did the work */
-    bool pending;            /* still running after wait_ms: ask again */
-    json_t *share;           /* for a share, in place of `write`: the answer of op/shards/share.h */
-    json_t *audit;           /* for an audit, in place of `record`: as openapi.yaml describes it */
+    const char *not_batched;  /* with `batch`: why a write ran by itself; else NULL */
+    const char *slow_parsing; /* why a large body was not parsed as plain strings; or NULL */
+    bool replay;              /* an earlier request already did the work */
+    bool pending;             /* still running after wait_ms: ask again */
+    json_t *share; /* for a share, in place of `write`: the answer of op/shards/share.h */
+    json_t *audit; /* for an audit, in place of `record`: as openapi.yaml describes it */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);

@@ -99,8 +99,7 @@ static bool is_related(const char *a, const char *b)
     return strncmp(a, b, len) == 0 && strchr(".", a[len]) && strchr(".", b[len]);
 }
 
-/* True if the text may name the column. */
-static bool names_column(const char *text, size_t len, const char *column)
+bool inbox_names_column(const char *text, size_t len, const char *column)
 {
     struct insert_lexer lexer = {.text = text, .len = len};
     for (;;) {
@@ -122,10 +121,11 @@ static bool names_column(const char *text, size_t len, const char *column)
 static int check_expressions(const struct ch_table *table, const struct inbox_columns *ordinary,
                              const char *list, size_t len, struct error *error)
 {
-    bool matches = names_column(list, len, "COLUMNS") || names_column(list, len, "columns");
+    bool matches =
+        inbox_names_column(list, len, "COLUMNS") || inbox_names_column(list, len, "columns");
     structure_foreach (table->structure, column)
         if (error->code == 0 && !inbox_columns_have(ordinary, column->name) &&
-            (matches || names_column(list, len, column->name) ||
+            (matches || inbox_names_column(list, len, column->name) ||
              chxa_has_prefix(column->rule, EPHEMERAL)))
             error_set(error, CHXA_E_INVALID_QUERY,
                       "chxad cannot tell whether the list of columns includes %s: list the columns "
@@ -162,9 +162,8 @@ static size_t before_ttl(const char *text, const char *end)
     return (size_t)((ttl ? ttl - strlen("TTL") : end) - text);
 }
 
-/* Returns "DEFAULT expression" or the like, malloc'd; "" if the column has none. A secret is only in
- * the text from ClickHouse's file. */
-static char *default_of(const struct ch_table *table, const char *name)
+/* A secret is only in the text from ClickHouse's file. */
+char *inbox_default_of(const struct ch_table *table, const char *name)
 {
     const char *rule = structure_column(table->structure, name).rule;
     const char *list = table->outbox_list ? table->outbox_list : table->column_list;
@@ -198,14 +197,14 @@ static void put_columns(const struct ch_table *table, const struct inbox_columns
     inbox_columns_copy(listed, &needed);
     for (size_t i = 0; i < needed.n; i++) {
         const char *type = structure_column(table->structure, needed.names[i]).type;
-        char *rule = default_of(table, needed.names[i]);
+        char *rule = inbox_default_of(table, needed.names[i]);
         const char *expression = rule + strcspn(rule, " ");
         bool must_store = i < listed->n && chxa_has_prefix(rule, EPHEMERAL);
         sql_put(sql, "%s%i %s %s%s", i ? ", " : "", needed.names[i], type,
                 must_store ? "DEFAULT" : "", must_store ? expression : rule);
         structure_foreach (table->structure, other)
             if (*expression && !inbox_columns_have(&needed, other->name) &&
-                names_column(expression, strlen(expression), other->name))
+                inbox_names_column(expression, strlen(expression), other->name))
                 columns_add(&needed, other->name);
         free(rule);
     }

@@ -55,6 +55,10 @@ void inbox_columns_clear(struct inbox_columns *columns);
 void inbox_columns_copy(const struct inbox_columns *columns, struct inbox_columns *ret_copy);
 bool inbox_columns_equal(const struct inbox_columns *a, const struct inbox_columns *b);
 bool inbox_columns_have(const struct inbox_columns *columns, const char *name);
+/* True if the text may name the column. */
+bool inbox_names_column(const char *text, size_t len, const char *column);
+/* Returns "DEFAULT expression" or the like, malloc'd; "" if the column has none. */
+char *inbox_default_of(const struct ch_table *table, const char *name);
 
 /* ---- a full inbox ---- */
 

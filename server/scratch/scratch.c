@@ -242,6 +242,8 @@ static void entry_free(struct entry *entry)
         struct scratch *table = &entry->tables[i];
         free(table->database);
         free(table->name);
+        free(table->funnel.table);
+        free(table->funnel.view);
         mem_free_texts(table->paths, table->n_paths);
         free(table->last.name);
         json_decref(table->holds);
@@ -291,6 +293,16 @@ static size_t places_of(const struct entry *entry)
     return mirror_databases(entry->graph) + (entry->home && entry->graph->n_views);
 }
 
+/* Returns the name of what must be dropped before the entry's table, or NULL. A mirror's funnel goes
+ * with its database. */
+static char **funnel_to_drop(struct entry *entry)
+{
+    struct funnel *funnel = &entry->tables[0].funnel;
+    if (entry->graph->n_views || funnel->table == nullptr)
+        return nullptr;
+    return funnel->view ? &funnel->view : &funnel->table;
+}
+
 static void dropped(void *arg, const struct ch_answer *answer)
 {
     struct entry *entry = arg;
@@ -299,6 +311,11 @@ static void dropped(void *arg, const struct ch_answer *answer)
     bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
                 answer->ch_code == CH_UNKNOWN_DATABASE;
     size_t n_places = places_of(entry);
+    if (gone && funnel_to_drop(entry)) {
+        mem_replace(funnel_to_drop(entry), nullptr);
+        drop_statement(entry);
+        return;
+    }
     if (entry->may_be_unmoved && (gone || answer->ch_code == CH_ACCESS_DENIED)) {
         entry->may_be_unmoved = false;
         drop_statement(entry);
@@ -344,8 +361,9 @@ static void drop_statement(struct entry *entry)
         free(database);
     } else {
         const char *home = entry->home && !entry->may_be_unmoved ? entry->home : pool->database;
+        const char *name = funnel_to_drop(entry) ? *funnel_to_drop(entry) : entry->name;
         entry->request = ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
-                                "DROP TABLE IF EXISTS %t", home, entry->name);
+                                "DROP TABLE IF EXISTS %t", home, name);
     }
 }
 
@@ -1264,7 +1282,7 @@ static void close_database(void *arg, const struct ch_answer *answer)
             pool->client, CH_ROWS("tt"), leftovers_listed, pool,
             "SELECT name AS a, '' AS b FROM system.tables WHERE database = %q AND "
             "match(name, '^(" DRY_RUN_PREFIX
-            ")?s_') UNION ALL SELECT name, '' FROM system.databases "
+            ")?s_') ORDER BY a DESC UNION ALL SELECT name, '' FROM system.databases "
             "WHERE position(name, '%s_s_') = 1 AND position(name, '%s" INBOX_INFIX "') != 1 "
             "UNION ALL SELECT database, name FROM system.tables "
             "WHERE position(database, '%s" INBOX_INFIX "') = 1",

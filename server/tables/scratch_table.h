@@ -19,6 +19,13 @@ enum scratch_use {
     SCRATCH_PREVIEW, /* nothing: it gets no INSERT, and is retired after its one loan */
 };
 
+/* See scratch/funnel.h. The borrower makes it, and the pool drops it. */
+struct funnel {
+    char *table, *view;  /* NULL: no statement was sent */
+    size_t n_statements; /* that have succeeded */
+    bool is_refused;     /* the next one has failed */
+};
+
 /* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
  * inserts into the first, and the views insert into the others. The graph's swaps follow. */
 struct scratch {
@@ -38,6 +45,7 @@ struct scratch {
     bool keeps_ids;
     json_t *ids;   /* {part: an array of its ids}, from scratch_list until scratch_empty; or NULL */
     json_t *holds; /* of a preview: what it was given (op/write/preview/fill.c); or NULL */
+    struct funnel funnel;
 };
 
 /* True if any pool, past or present, may have made a table of that name. Pure. */

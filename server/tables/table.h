@@ -49,7 +49,6 @@ struct ch_caps {
     bool has_plain_window;        /* by default, a table that is not replicated deduplicates too */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
-    bool may_read_input;    /* the account has the grant for input(), on 25.8 or later */
     bool sees_all_tables;   /* the last answer to account_grants_ask was a yes */
     uint64_t sight_ms;      /* when account_grants_ask found that out; monotonic */
     bool hides_policies;    /* without GRANT_POLICIES, system.row_policies is silently empty */
@@ -85,8 +84,9 @@ struct ch_caps {
     struct ch_params drop_params;       /* for its DROP: at once, and whatever its size */
     struct ch_params insert_params;     /* settings for an INSERT into a scratch table */
     struct ch_params one_thread_params; /* the same, if more threads would not help */
-    struct ch_params guest_params; /* the same, if the user may not read with the node's rights */
-    struct ch_params share_params; /* the same, for rows from an outbox */
+    struct ch_params guest_params;  /* the same, if the user may not read with the node's rights */
+    struct ch_params share_params;  /* the same, for rows from an outbox */
+    struct ch_params funnel_params; /* for the SELECT of a funnel's view */
     struct ch_params inbox_read_params; /* the same, for rows from an inbox */
     struct ch_params fill_params;   /* for a user's own INSERT into an inbox; has insert_params */
     struct ch_params sign_params;   /* make a query of table_signs.h cheaper */

@@ -148,6 +148,12 @@ static const struct ch_param share_settings[] = {
     {"input_format", ""},
 };
 
+/* A funnel's view (scratch/funnel.h) is ours, so it is exempt from the limits of a SELECT. */
+static const struct ch_param funnel_settings[] = {
+    {"max_rows_to_read", "0"},       {"max_bytes_to_read", "0"},   {"max_rows_to_read_leaf", "0"},
+    {"max_bytes_to_read_leaf", "0"}, {"max_columns_to_read", "0"},
+};
+
 /* How the node reads the rows of an inbox, besides share_settings. */
 static const struct ch_param inbox_read_settings[] = {
     {"input_format_binary_read_json_as_string", "0"},
@@ -217,6 +223,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_clear(&caps->sign_params);
     ch_params_clear(&caps->guest_params);
     ch_params_clear(&caps->share_params);
+    ch_params_clear(&caps->funnel_params);
     ch_params_clear(&caps->inbox_read_params);
     ch_params_clear(&caps->fill_params);
     ch_params_clear(&caps->answer_params);
@@ -277,6 +284,7 @@ static char *caps_sql(void)
     put_names(&sql, sign_settings, COUNT(sign_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
+    put_names(&sql, funnel_settings, COUNT(funnel_settings));
     put_names(&sql, inbox_read_settings, COUNT(inbox_read_settings));
     put_names(&sql, fill_settings, COUNT(fill_settings));
     put_names(&sql, answer_settings, COUNT(answer_settings));
@@ -421,6 +429,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     add_known(rows, sign_settings, COUNT(sign_settings) - !has_old_analyzer, &caps->sign_params);
     add_known(rows, guest_settings, COUNT(guest_settings), &caps->guest_params);
     add_known(rows, share_settings, COUNT(share_settings), &caps->share_params);
+    add_known(rows, funnel_settings, COUNT(funnel_settings), &caps->funnel_params);
     add_known(rows, answer_settings, COUNT(answer_settings), &caps->answer_params);
     add_known(rows, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params);
     read_inbox_params(rows, caps);
@@ -472,28 +481,16 @@ static void hashes_answered(void *arg, const struct ch_answer *answer)
     try_settings(probe, answer->error->code, answer->error);
 }
 
-static void input_answered(void *arg, const struct ch_answer *answer)
-{
-    struct caps_probe *probe = arg;
-    probe->caps.may_read_input = answer->code == 0;
-    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
-        error_clear(answer->error);
-    if (answer->error->code == 0 && probe->caps.hashes_rows)
-        ch_select(
-            probe->client, CH_ROWS("t"), hashes_answered, probe,
-            "SELECT value FROM system.server_settings WHERE name = 'insert_deduplication_version'");
-    else
-        try_settings(probe, answer->error->code, answer->error);
-}
-
 /* The node starts without the grant too, because it must end its transactions. */
 static void sight_known(void *arg, int code, struct error *error)
 {
     struct caps_probe *probe = arg;
     if (code != CHXA_E_CANCELLED)
         error_clear(error);
-    if (error->code == 0 && ch_version_compare(probe->caps.version, "25.8") >= 0)
-        ch_run(probe->client, NULL, input_answered, probe, "DESCRIBE input('a String')");
+    if (error->code == 0 && probe->caps.hashes_rows)
+        ch_select(
+            probe->client, CH_ROWS("t"), hashes_answered, probe,
+            "SELECT value FROM system.server_settings WHERE name = 'insert_deduplication_version'");
     else
         try_settings(probe, error->code, error);
 }

@@ -465,7 +465,6 @@ class ClickHouse26(ClickHouse):
     engine = "26.12"
     version = versions.CHOSEN
     flags = ()  # settings for every statement, as --name=value
-    more_grants = ()  # of the account `chxa`
 
     def __init__(self, folder, zookeeper=None, replica="r1"):
         super().__init__(folder)
@@ -497,7 +496,7 @@ class ClickHouse26(ClickHouse):
         """Read at the start only: the engine in the library has no place for users that SQL makes."""
         opens_ports = () if versions.is_whole(self.version) else ("GRANT SYSTEM LISTEN ON *.*",)  # as `default`
         default_grants = grants_xml(ORDINARY_GRANTS + opens_ports) if self.is_ordinary else ""
-        grants, defaults = grants_xml([*documented_grants(), *self.more_grants]), versions.defaults(self.version)
+        grants, defaults = grants_xml(documented_grants()), versions.defaults(self.version)
         if versions.BINARY:
             defaults = ""
         defaults += "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)

@@ -119,14 +119,6 @@ def defaults(version):
     return "".join(f"<{name}>{value}</{name}>" for settings in needed for name, value in settings.items())
 
 
-def input_grants(version: str) -> list[str]:
-    """What input() needs beyond the documented grants of chxad's account. On a server, that is nothing.
-
-    ClickHouse looks for a view of that name in the current database, and clickhouse-local's `default` shows files.
-    """
-    return ["GRANT READ ON FILE"] if mode_of(version) == "local" else []
-
-
 def has_wildcards(version):
     """Within the name of a grant's database."""
     return numbers(version) >= (24, 10)

@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Bodies and tables for which chxad lets ClickHouse parse plain strings. The lists are read from its source."""
-import fnmatch
 import re
 
 import servers
 import versions
 
-SOURCE = (servers.ROOT / "server" / "op" / "write" / "write_input.c").read_text()
+SOURCE = (servers.ROOT / "server" / "op" / "write" / "write_funnel.c").read_text()
 COLUMNS = "low LowCardinality(String), pad String"
 PAD_BYTES = 300_000  # four such rows are a large body
 VALUES = f"concat('low ', toString(k % 2)) AS low, repeat('p', {PAD_BYTES}) AS pad"
@@ -17,17 +16,9 @@ def listed(name):
     return " ".join(re.findall(r'"(.*?)"', re.search(rf"\b{name}\[\] =(.*?);", SOURCE, re.S)[1])).split()
 
 
-FORMATS, TYPES, SETTINGS = listed("formats"), listed("types"), listed("settings")
-
-
-def takes_type(text):
-    text = re.sub(r"'(\\.|[^'\\])*'|LowCardinality(?=\((Nullable\()?(Fixed)?String)", "", text)
-    is_short = all(int(size) <= 256 for size in re.findall(r"FixedString\((\d+)", text))
-    return is_short and all(word in TYPES for word in re.findall(r"[A-Za-z]\w*", text))
-
-
-def takes_setting(name):
-    return any(fnmatch.fnmatchcase(name, pattern) for pattern in SETTINGS)
+FORMATS = set(listed("row_formats")) - {"RowBinaryWithDefaults"}  # ClickHouse cannot write it
+# With these, a write may take the slow way. The last one changes some of the others.
+SLOWING = {*listed("settings"), *listed("read_limits"), "max_memory_usage", "compatibility"}
 
 
 def expect(outcome, is_due=True):

@@ -90,7 +90,7 @@ class Rig:
     def define(self, profiles, of_accounts):
         """Makes a user for each profile, with its name. Only a whole server reads its users again."""
         self.close()
-        grants = servers.documented_grants() + self.server.more_grants if of_accounts else CALLER_GRANTS
+        grants = servers.documented_grants() if of_accounts else CALLER_GRANTS
         for server in self.servers:
             server.profiles = "".join(profile_xml(name, settings) for name, settings in profiles.items())
             server.users = user_xml(CALLER, "default", CALLER_GRANTS)
@@ -273,8 +273,7 @@ def rig(lab, home, request):
     name = "sweep-states" if has_states else "sweep"
     if name not in lab.running:
         users = user_xml(CALLER, "default", CALLER_GRANTS)
-        grants = versions.input_grants(versions.CHOSEN)
-        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.12", users=users, more_grants=grants)
+        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.12", users=users)
     rig = Rig(lab.running[name].start(), lab.zookeeper, home)
     yield rig
     rig.close()

@@ -124,18 +124,20 @@ def views():
     return Route("views", tables, writes, reads, filling="INSERT INTO @lookup VALUES (0, 'zero'), (1, 'one')")
 
 
-def large():
-    """Rows in three formats, each in a large body."""
-    columns = f"{COLUMNS}, pad String"
+def large(has_view):
+    """Rows in three formats, each in a large body. Limits on reading need a table without a view."""
+    columns = f"{COLUMNS}, pad String, u LowCardinality(Nullable(String)) DEFAULT 'none'"
     pad = b"p" * large_bodies.PAD_BYTES
     bodies = {
-        "CSV": CSV.replace(b"\n", b",%s\n" % pad),
-        "TSV": CSV.replace(b"\n", b",%s\n" % pad).replace(b",", b"\t").replace(b'"', b""),
+        "CSV": CSV.replace(b"\n", b",%s, u \n" % pad),
+        "TSV": CSV.replace(b"\n", b",%s,\\N\n" % pad).replace(b",", b"\t").replace(b'"', b""),
         "JSONEachRow": JSON.replace(b"}\n", b',"pad":"%s"}\n' % pad),
     }
-    writes = [(f"INSERT INTO @t {NAMES[:-1]}, pad) FORMAT {name}", body) for name, body in bodies.items()]
+    writes = [(f"INSERT INTO @t {NAMES[:-1]}, pad, u) FORMAT {name}", body) for name, body in bodies.items()]
     shown = f"* EXCEPT pad {AS_NUMBER}, m, cityHash64(pad)"
-    return dataclasses.replace(view(columns, writes, shown), name="large")
+    if has_view:
+        return dataclasses.replace(view(columns, writes, shown), name="large with a view")
+    return plain(columns, writes, f"_part_offset, {shown}", "MergeTree ORDER BY tuple()", "large")
 
 
 def for_profiles():
@@ -145,7 +147,8 @@ def for_profiles():
         plain(COLUMNS, halves, SHOWN, name="batch", batch=True),
         replicas(COLUMNS, [("INSERT INTO @t FORMAT JSONEachRow", JSON)], SHOWN, partitioned, 1),
         views(),
-        large(),
+        large(has_view=False),
+        large(has_view=True),
         shards(f"{RICH}, {STATE}", RICH_WRITES, RICH_SHOWN, key="intHash32(k)", only_local=OF_SHARD),
         convert(RICH, RICH_WRITES, RICH_SHOWN),
     ]

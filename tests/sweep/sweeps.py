@@ -149,9 +149,11 @@ def sweep_large_bodies(rig, tally, cases):
         direct, ours = both_ways(rig, route, len(group) == 1)
         return direct, large_bodies.expect(ours)
 
-    for group in cut([case for case in cases if large_bodies.takes_type(case.input.type)], GROUP):
+    for group in cut([case for case in cases if format_of([case]) == "RowBinary"], GROUP):
         if stored := tuple(storable(lambda part: body_of(rig, part, rows_of_types), group, lambda *_: None)):
-            tally.narrow(stored, [f"large {name}" for name in ("RowBinary", "TSV", "CSV", "JSONEachRow")], attempt)
+            tally.narrow(stored, ["large RowBinary"], attempt)
+            if with_text := tuple(case for case in stored if not re.search(known.NO_TEXT, case.input.type)):
+                tally.narrow(with_text, [f"large {name}" for name in ("TSV", "CSV", "JSONEachRow")], attempt)
 
 
 def sweep_types(rig, tally, choice):
@@ -246,11 +248,11 @@ def sweep_formats(rig, tally, choice):
 def setting_groups(rig, tally, choice, table):
     """Settings that are likely to be refused keep to themselves, because a group with one of them is split.
 
-    So do those that allow plain strings, because any other setting would turn that way off.
+    So do those that turn plain strings off, because they would hide what the others do to that way.
     """
     catalogue = setting_samples.catalogue(rig.server, table)
     limits, breaks = setting_samples.silent_limits(catalogue) if table == "settings" else ([], {})
-    alone, limiting, breaking, plain, others = [], [], [], [], []
+    alone, limiting, breaking, slowing, others = [], [], [], [], []
     for setting in catalogue:
         name = setting.name
         is_ours = choice.runs(tally, name)
@@ -259,12 +261,13 @@ def setting_groups(rig, tally, choice, table):
         values = setting_samples.other_values(rig.server, table, setting)
         if is_ours and not values:
             tally.add(name, "", NO_INPUT, f"add a {setting.type} to setting_samples.py")
-        usual = plain if table == "settings" and large_bodies.takes_setting(name) else others
-        pile = alone if known.stands_alone(tally.kind, name) else limiting if name in limits else usual
+        is_slowing = table == "settings" and name in large_bodies.SLOWING
+        pile = slowing if is_slowing else limiting if name in limits else others
+        pile = alone if known.stands_alone(tally.kind, name) else pile
         pile += [Case(name, f"{name} = {value}", {name: value}) for value in values[: choice.n_values]]
         if name in limits:
-            breaking.append(Case(name, f"{name} = 1, and break", {name: "1", **breaks}))
-    planned = groups(others) + groups(limiting) + groups(breaking) + groups(plain)
+            (alone if is_slowing else breaking).append(Case(name, f"{name} = 1, and break", {name: "1", **breaks}))
+    planned = groups(others) + groups(limiting) + groups(breaking) + groups(slowing)
     return planned[choice.piece :: choice.n_pieces] + [(case,) for case in alone if choice.has(case.entry)]
 
 
@@ -283,7 +286,7 @@ def sweep_profiles(rig, tally, choice):
 
     def attempt(group, name):
         route = by_name[name]
-        is_plain = name == "large" and all(large_bodies.takes_setting(case.entry) for case in group)
+        is_plain = name.startswith("large") and not any(case.entry in large_bodies.SLOWING for case in group)
         if of_accounts:
             return usual(name), large_bodies.expect(rig.transaction(route, account=users[group]), is_plain)
         direct = rig.direct(route, users[group])

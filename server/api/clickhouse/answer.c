@@ -32,8 +32,9 @@ void proxy_answer_written(struct proxy *proxy, bool replay, const char *name, co
                                          {"X-Chxa-Transaction", xid},
                                          {name, value},
                                          {"X-Chxa-Not-Batched", proxy->not_batched},
+                                         {"X-Chxa-Slow-Parsing", proxy->slow_parsing},
                                          {"X-Chxa-Replay", "true"}};
-    proxy_answer(proxy, 200, headers, replay ? 5 : 4, "");
+    proxy_answer(proxy, 200, headers, replay ? 6 : 5, "");
 }
 
 void proxy_answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_t bytes)

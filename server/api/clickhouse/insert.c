@@ -243,6 +243,7 @@ void proxy_written(void *arg, const struct coord_reply *reply)
     if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
         sql_turn_staged(&proxy->sql, options_remove_rows(&proxy->in.options));
     proxy->not_batched = proxy->implicit ? NULL : reply->not_batched;
+    mem_replace(&proxy->slow_parsing, reply->slow_parsing);
     if (reply->code && proxy->implicit)
         implicit_failed(proxy, reply);
     else if (reply->code)

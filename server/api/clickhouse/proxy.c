@@ -57,6 +57,7 @@ void proxy_free(struct proxy *proxy)
     sql_turn_leave(&proxy->sql);
     sql_renamed_clear(&proxy->renamed);
     free(proxy->insert);
+    free(proxy->slow_parsing);
     free(proxy->bound_at);
     implicit_reused_id_clear(&proxy->rerun);
     free(proxy->query_id);

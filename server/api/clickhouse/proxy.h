@@ -35,6 +35,7 @@ struct proxy {
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id;          /* returned in the answer; owned */
     const char *not_batched; /* of the write that is being answered; borrowed */
+    char *slow_parsing;      /* of the same; an implicit transaction keeps it until its commit */
 
     /* transactions in SQL */
     struct sql_turn sql;

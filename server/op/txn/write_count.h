@@ -24,4 +24,10 @@ struct write_count {
 bool write_count_rows(const struct view_graph *graph, const uint64_t *rows, uint64_t written,
                       struct write_count *ret_read);
 
+/* Turns the number of an INSERT through a funnel (scratch/funnel.h), which counts its rows too, into
+ * that of one without, or else an upper bound. Returns false if the table has got other rows than the
+ * funnel. */
+bool write_count_leave_out_funnel(const struct view_graph *graph, const uint64_t *rows,
+                                  uint64_t *written);
+
 #endif

@@ -134,9 +134,10 @@ static const char *view_obstacle(const struct view_graph *graph, const struct vi
     return reads_source_once(view) ? NULL : "may read its source twice";
 }
 
-static char *check_blocks(const struct view_graph *graph)
+/* first: the first of the graph's tables that is checked. */
+static char *check_blocks(const struct view_graph *graph, size_t first)
 {
-    for (size_t i = 0; i < graph->n_tables; i++)
+    for (size_t i = first; i < graph->n_tables; i++)
         if (view_rows_sees_block(graph->tables[i].schema))
             return mem_printf("a column of %.100s.%.100s depends on the other rows of its INSERT",
                               graph->tables[i].database, graph->tables[i].table);
@@ -149,9 +150,9 @@ static char *check_blocks(const struct view_graph *graph)
     return NULL;
 }
 
-bool batch_rules_ignore_blocks(const struct view_graph *graph)
+bool batch_rules_ignore_blocks(const struct view_graph *graph, size_t first)
 {
-    char *obstacle = check_blocks(graph);
+    char *obstacle = check_blocks(graph, first);
     bool ignores = obstacle == NULL;
     free(obstacle);
     return ignores;
@@ -159,7 +160,7 @@ bool batch_rules_ignore_blocks(const struct view_graph *graph)
 
 bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_defaults)
 {
-    bool joins = clock_defaults != NULL && batch_rules_ignore_blocks(share->graph);
+    bool joins = clock_defaults != NULL && batch_rules_ignore_blocks(share->graph, 0);
     const char *name;
     json_t *unused;
     json_object_foreach (clock_defaults, name, unused)
@@ -275,7 +276,7 @@ char *batch_rules_check(const struct write_insert *insert, const struct caller_p
     if (insert->graph->clock_defaults == NULL)
         return mem_strdup("a view, or a default behind one, puts the current time where merges "
                           "compare it");
-    return check_blocks(insert->graph);
+    return check_blocks(insert->graph, 0);
 }
 
 /* ---- batches that nobody has asked for ---- */

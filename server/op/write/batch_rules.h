@@ -37,8 +37,9 @@ char *batch_rules_check_body(const struct write_insert *insert, const struct ch_
 /* True if a share's tables and views would allow a batch. clock_defaults: NULL if no column helps. */
 bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_defaults);
 
-/* True if the tables and views get the same rows wherever an INSERT's blocks end. */
-bool batch_rules_ignore_blocks(const struct view_graph *graph);
+/* True if the views, and the tables from `first` on, get the same rows wherever an INSERT's blocks
+ * end. */
+bool batch_rules_ignore_blocks(const struct view_graph *graph, size_t first);
 
 /* True if the order of two writes, with these graphs, could matter. */
 bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b);

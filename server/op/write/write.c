@@ -407,6 +407,8 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
     }
     reply->write = write_find(txn, write->write_id);
     reply->not_batched = write->replaying ? NULL : write->not_batched;
+    if (!write->replaying && reply->write && reply->write->body_bytes > SMALL_BODY_BYTES)
+        reply->slow_parsing = write->funnel.obstacle;
     if (reply->write && reply->write->shares) {
         *shown = *reply->write;
         forward_add_totals(shown);
@@ -501,7 +503,7 @@ static void write_release(struct op *op)
     insert_head_clear(&write->head);
     hash_free(write->hash);
     hash_free(write->as_sent);
-    free(write->input.columns);
+    free(write->funnel.obstacle);
     write_repeat_clear(&write->repeat);
     json_decref(write->join.sent);
     json_decref(write->sight);

@@ -12,7 +12,6 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
-#include "ch/ch_version.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
@@ -63,8 +62,8 @@ bool write_keep(struct coord_write *write, const void *data, size_t len)
     const struct coord *coord = write->op.coord;
     /* Buffered bodies must leave enough memory for their INSERT to start. */
     size_t left = coord->memory ? coord->memory->bytes_max / 2 : 0;
-    uint64_t most = write->input.state == INPUT_COLLECTS ? SMALL_BODY_BYTES
-                                                         : coord->config->batch_body_bytes_max;
+    uint64_t most = write->funnel.state == FUNNEL_COLLECTS ? SMALL_BODY_BYTES
+                                                           : coord->config->batch_body_bytes_max;
     bool fits = write->kept.len + len <= most && budget_take_leaving(coord->memory, len, left);
     if (!fits) /* the data is already here, and will be uploaded soon */
         budget_take_anyway(coord->memory, len);
@@ -202,17 +201,20 @@ void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t parti
 /* The end of an INSERT takes ClickHouse some milliseconds. */
 #define BATCH_POLL_MS 2u
 
-/* Notes why the write is not batched. It replaces all but printable ASCII, because the reason may
- * have any name in it, and goes into a header. */
+char *write_printable(char *text)
+{
+    for (char *c = text; c && *c; c++)
+        if (*c < ' ' || *c > '~')
+            *c = '?';
+    return text;
+}
+
 void write_keep_apart(struct coord_write *write, char *reason)
 {
     if (reason == NULL)
         return;
-    for (char *c = reason; *c; c++)
-        if (*c < ' ' || *c > '~')
-            *c = '?';
     free(write->not_batched);
-    write->not_batched = reason;
+    write->not_batched = write_printable(reason);
     write->may_batch = false;
 }
 
@@ -372,6 +374,7 @@ static void inserted(void *arg, const struct ch_answer *answer)
     struct coord_write *write = arg;
     struct op *op = &write->op;
     write_upload_ended(write, answer);
+    ch_answer_count(answer, "read_rows", &write->funnel.rows_read);
     bool missing = scratch_is_missing(write->scratch, answer);
     /* Retire the scratch table unless we learn what the INSERT left, or may still leave, in it. */
     write->retire = answer->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
@@ -426,10 +429,7 @@ static bool needs_one_thread(const struct coord_write *write)
 static bool needs_order(const struct coord_write *write)
 {
     bool selects = write->caller && insert_of(write).head->source == INSERT_SELECT;
-    /* Before 26.8, rows in a body got one thread, but those of input() may get more. */
-    bool had_one =
-        write->input.columns && ch_version_compare(write->op.coord->caps.version, "26.8") < 0;
-    return write->batches || had_one || (!selects && batch_rules_need_order(write->graph));
+    return write->batches || (!selects && batch_rules_need_order(write->graph));
 }
 
 /* False for a setting of the write that the node replaces, or applies by itself. */
@@ -452,17 +452,16 @@ void write_insert(struct op *op)
             op_next(op);
         return;
     }
-    if (!write_input_decide(write))
+    if (!write_funnel_decide(write))
         return;
     const struct write_insert insert = insert_of(write);
     struct buf sql = {0};
     write->values = write_values_new(&insert, write->caller);
-    if (write->input.columns)
-        write_input_rewrite(write, &sql);
-    else
-        insert_head_rewrite(insert.query,
-                            write->values ? insert.head->data_begin : strlen(insert.query),
-                            insert.head, write->scratch->database, write->scratch->name, &sql);
+    const char *name =
+        write->funnel.state == FUNNEL_TAKEN ? write->scratch->funnel.table : write->scratch->name;
+    insert_head_rewrite(insert.query,
+                        write->values ? insert.head->data_begin : strlen(insert.query), insert.head,
+                        write->scratch->database, name, &sql);
     if (write->values && write_values_begin(write->values, &sql, &op->error)) {
         buf_clear(&sql);
         op_end(op, op->error.code);

@@ -84,6 +84,17 @@ static void replace_table_name(const struct scratch *copy, const struct ch_table
     free(name);
 }
 
+/* The same for its funnel, whose view the client need not hear of. */
+static void replace_funnel(const struct scratch *copy, const struct ch_table *table,
+                           struct error *error)
+{
+    char *view = mem_printf(": while pushing to view %s.%s", copy->database, copy->funnel.view);
+    replace_text(view, "", error);
+    free(view);
+    replace_table_name(&(struct scratch){.database = copy->database, .name = copy->funnel.table},
+                       table, error);
+}
+
 /* The same for previews. ClickHouse prints their names without quotes. */
 static void replace_previews(const struct own_rows *rows, struct error *error)
 {
@@ -107,6 +118,8 @@ void write_name_tables(const struct coord_write *write, struct error *error)
     for (size_t i = 0; i < TEXT_COUNT; i++)
         if (write->renamed[i])
             replace_previews(write->renamed[i], error);
+    if (write->funnel.state == FUNNEL_TAKEN)
+        replace_funnel(write->scratch, &write->graph->tables[0], error);
     /* Backwards, because a name with a number may begin with an earlier one. */
     for (size_t i = n_filled(write); write->scratch && i-- > 0;)
         replace_table_name(&write->scratch[i], &write->graph->tables[i], error);

@@ -336,7 +336,7 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     }
 }
 
-/* Loads the types of the views' columns if batching or grants need them, and goes on with
+/* Loads the types of the views' columns if batching, a funnel or grants need them, and goes on with
  * graph_loaded. A share needs them too, because its answer tells its owner whether later writes
  * may be batched. */
 static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
@@ -344,7 +344,8 @@ static void views_found(void *arg, int code, struct error *error, struct view_gr
     struct coord_write *write = arg;
     bool may_batch = write->op.txn->record.batch || write->join.is_due || write->share.may_merge;
     write->target->joining.has_types = may_batch;
-    bool for_groups = may_batch || write->share.hop;
+    bool for_groups =
+        may_batch || write->share.hop || (code == 0 && write_funnel_may_gain(write, graph));
     if (code || !view_types_load(write->op.coord->client, graph, for_groups, may_batch,
                                  graph_loaded, write))
         graph_loaded(write, code, error, graph);

@@ -57,13 +57,21 @@ struct write_spread {
     struct buf arriving;    /* a share's condition, as far as it has come */
 };
 
-/* ClickHouse gains nothing by splitting such a body among threads, and little by input(). */
+/* ClickHouse gains nothing by splitting such a body among threads, and little by a funnel. */
 #define SMALL_BODY_BYTES (1u << 20)
 
-/* See write_input.c. */
-struct write_input {
-    enum { INPUT_UNSEEN, INPUT_COLLECTS, INPUT_DECIDED } state;
-    char *columns; /* for input(); NULL: the INSERT keeps its statement */
+/* See write_funnel.c. */
+struct write_funnel {
+    enum funnel_state {
+        FUNNEL_UNSEEN,   /* not decided yet, or of no use */
+        FUNNEL_COLLECTS, /* the start of the body decides, and then the settings */
+        FUNNEL_BYPASSED,
+        FUNNEL_AWAITED, /* its statements are running */
+        FUNNEL_TAKEN,
+        FUNNEL_MISCOUNTED,
+    } state;
+    char *obstacle;     /* why a large body has to bypass it; or NULL */
+    uint64_t rows_read; /* by the INSERT, as ClickHouse says */
 };
 
 /* The parts of a write that may read tables. TEXT_VALUES are those of its body. */
@@ -109,7 +117,7 @@ struct coord_write {
     bool is_late;   /* the step "late" has checked its DELETE: see delete/late_delete.h */
     json_t *sight;  /* see delete/sight.h; or NULL */
     struct write_spread spread;
-    struct write_input input;
+    struct write_funnel funnel;
     json_t *names;                        /* see job/write_names.c; or NULL */
     struct own_rows *renamed[TEXT_COUNT]; /* see job/own_rows.h; each may be NULL */
     unsigned n_renamed;
@@ -408,12 +416,15 @@ struct view_graph *write_graph_to_mirror(struct coord_write *write);
 int write_previews_check_again(struct coord_write *write);
 void write_previews_free(struct write_previews *previews);
 
-/* ---- write_input.c ---- */
+/* ---- write_funnel.c ---- */
 
-/* Settles input.columns, by the start of the body. False: the step runs again when that is done. */
-bool write_input_decide(struct coord_write *write);
-/* Appends the scratch table's INSERT, for a write that has input.columns. */
-void write_input_rewrite(const struct coord_write *write, struct buf *sql);
+/* True for the body of a client or a batch, if it may be large and is parsed into LowCardinality columns. */
+bool write_funnel_may_gain(const struct coord_write *write, const struct view_graph *graph);
+/* Settles whether the body takes the funnel. False: the step runs again when that is done, or fails. */
+bool write_funnel_decide(struct coord_write *write);
+/* Checks that the funnel has passed on all rows, and takes its share out of rows_written. rows: those
+ * in the parts of each table. Worker thread. */
+int write_funnel_count(struct coord_write *write, const uint64_t *rows, struct error *error);
 
 /* ---- write_body.c ---- */
 
@@ -436,6 +447,8 @@ void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t parti
                       json_t *sent);
 /* Ends the step: puts the collected body into a batch, or goes on without one if may_batch is off. */
 void write_batch_or_not(struct coord_write *write);
+/* Replaces all but printable ASCII in a text for a header, and returns it. NULL is fine. */
+char *write_printable(char *text);
 /* Notes why the write runs by itself, and takes that text. NULL changes nothing. */
 void write_keep_apart(struct coord_write *write, char *reason);
 /* The reason for a body beyond batch_body_bytes_max. */

@@ -274,8 +274,11 @@ static int check_rows(struct coord_write *write, struct error *error)
     uint64_t *rows = mem_array(n_filled(write), sizeof *rows);
     for (size_t i = 0; i < n_filled(write); i++)
         rows[i] = filled_at(write, i).entry->rows;
+    int code = write_funnel_count(write, rows, error);
     bool fit = write_count_rows(write->graph, rows, write->rows_written, &write->rows_read);
     free(rows);
+    if (code)
+        return code;
     if (!fit && write->scratch->keeps_ids && write->op.coord->caps.hashes_parts &&
         !write->repeat.token)
         return error_set(
@@ -340,6 +343,7 @@ static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
+    op->coord->writes->distrusts_funnels |= write->funnel.state == FUNNEL_MISCOUNTED;
     if (op->work_code || write->scratch->ids)
         op_worked(op);
     else

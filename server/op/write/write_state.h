@@ -18,6 +18,7 @@ struct coord_writes {
     json_t *unfed;                  /* {user and shape: until_ms}, see write_inbox.c */
     TAILQ_HEAD(, preview) previews; /* see preview/preview.h */
     uint64_t quiet_until_ms;        /* no warning of a waiting write before then (monotonic) */
+    bool distrusts_funnels;         /* one has miscounted: see write_funnel.c */
 };
 
 /* See job/noted_reads.h. */

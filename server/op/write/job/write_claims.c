@@ -226,7 +226,7 @@ static int64_t name_request(struct coord_write *write)
 void write_claims_ask_ids(const struct coord_write *write, const struct scratch *scratch,
                           struct ch_params *settings)
 {
-    /* The scope has judged the client's statement. Ours may read input() in its place. */
+    /* The scope has judged the client's statement. Ours must make ids in any case. */
     static const struct ch_param on[] = {
         {"insert_deduplicate", "1"},
         {"deduplicate_insert", "enable"},
