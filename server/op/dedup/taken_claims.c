@@ -888,26 +888,33 @@ static const struct held *find_regrouped(const struct taken_claims *taken)
 }
 
 /* Returns the claim of a repeat that has other bytes than the earlier INSERT, if one of the two transactions
- * has joined INSERTs, and we would store more rows in that table. Those may be repeats in other bytes, too. */
+ * has joined INSERTs into its table, and we would store more rows there. Those may be repeats in other bytes,
+ * too. An INSERT that claims no body, such as a large one, shows nothing about its bytes. */
 static const struct held *find_respelled(const struct taken_claims *taken)
 {
-    const struct held *end = taken->held + taken->claims.n, *found = nullptr;
-    bool has_joined = false;
-    for (const struct held *it = taken->held; it < end; it++)
-        has_joined |= it->ours->is_joined;
+    json_t *joined = mem_made(json_object()), *filled = mem_made(json_object());
+    const struct held *found = nullptr;
+    for (const struct held *it = taken->held; it < taken->held + taken->claims.n; it++) {
+        if (it->ours->is_joined)
+            json_object_set_new(joined, it->ours->table, json_true());
+        if (json_object_get(taken->repeats, it->ours->write_id) == nullptr)
+            json_object_set_new(member_object(filled, it->ours->table), it->ours->database,
+                                json_true());
+    }
     for (size_t i = 0, next; i < taken->claims.n; i = next) {
         next = end_of_write(taken, i);
         const struct held *first = &taken->held[i], *last = &taken->held[next - 1];
-        if (first->is_repeat && first->is_kept &&
+        const struct claim *ours = first->ours;
+        bool has_joined = member_true(first->meta, "has_joined") ||
+                          (last->ours->is_body && json_object_get(joined, ours->table));
+        if (first->is_repeat && first->is_kept && has_joined &&
             (!last->ours->is_body || last->state == HELD_FREE) &&
-            (has_joined || member_true(first->meta, "has_joined")))
+            json_object_get(json_object_get(filled, ours->table), ours->database))
             found = first;
     }
-    for (const struct held *it = taken->held; found && it < end; it++)
-        if (it->ours->table == found->ours->table && it->ours->database == found->ours->database &&
-            json_object_get(taken->repeats, it->ours->write_id) == nullptr)
-            return found;
-    return nullptr;
+    json_decref(joined);
+    json_decref(filled);
+    return found;
 }
 
 /* The claims of the last write come first. Returns false if it has refused the transaction. */
