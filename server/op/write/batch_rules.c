@@ -302,7 +302,7 @@ static const char *table_obstacle(const struct ch_table *table, json_t *sent)
     structure_foreach (table->structure, column) {
         if (strstr(column->type, "Float") && (sums || strstr(column->type, "AggregateFunction(")))
             return "may add up floats, whose rounding depends on the batch";
-        if (chxa_has_prefix(column->rule, "ALIAS") || is_steady(column->rule))
+        if (is_steady(column->rule)) /* also an ALIAS, which a default or a view may read */
             continue;
         if (sent == NULL || !chxa_has_prefix(column->rule, "DEFAULT"))
             return "has a column with a function such as now()";

@@ -209,6 +209,24 @@ def test_what_could_change_a_row_runs_alone(engine, node, case):
     assert reason in replies[-1].headers["X-Chxa-Not-Batched"] and joined(node) == 0
 
 
+@ON_25
+def test_equal_bytes_for_other_columns_are_no_repeat(engine, node):
+    table = engine.make("t", f"{COLUMNS}, x UInt8, y UInt8", REPLICATED)
+    port = Port(engine, node)
+    port.job(table, bodies_of(range(ALONE)), end=None)
+    for column in "xy":
+        port.run(f'INSERT INTO {table} (* EXCEPT {column}) FORMAT JSONEachRow {{"x": 1, "y": 2}}\n')
+    port.run("COMMIT")
+    assert engine.query(f"SELECT sum(x + y) FROM {table}").strip() == "3"
+
+
+@ON_25
+def test_equal_bytes_with_a_random_alias_are_no_repeat(engine, node):
+    table = engine.make("t", f"{COLUMNS}, a UInt64 ALIAS rand64(), b UInt64 DEFAULT a", REPLICATED)
+    Port(engine, node, "RowBinary").job(table, bodies_of([*range(ALONE + 1), ALONE]))
+    assert engine.count(table) == 3 * (ALONE + 2)
+
+
 @pytest.mark.slow
 def test_a_default_that_does_not_run_is_no_obstacle(engine, node):
     table = engine.make("t", "k UInt32 DEFAULT now(), p UInt8, s String", PLAIN)
@@ -277,6 +295,21 @@ def test_a_rerun_in_other_bytes_doubles_nothing(engine, node):
     Port(engine, node, chxa_batch=0).job(table, bodies)
     Port(engine, node, "CSVWithNames").job(table, bodies)
     assert engine.count(table) == 36
+
+
+@ON_25
+@pytest.mark.parametrize("small_into", ["t", "log"])
+def test_a_large_repeat_is_no_sign_of_other_bytes(engine, start_native, small_into):
+    node = start_native(batch_body_bytes_max=1024)
+    tables = {name: engine.make(name, COLUMNS, REPLICATED) for name in ("t", "log")}
+    port = Port(engine, node)
+    for run in range(2):
+        port.job(tables[small_into], bodies_of(range(10 * run, 10 * run + ALONE + 1)), end=None)
+        for key in range(run + 1):
+            port.insert(tables["t"], [(1000 + key, 0, "x" * 2000)])
+        port.run("COMMIT")
+    assert joined(node) == 2 and keys(engine, tables["t"]).count(1000) == 1
+    assert sum(map(engine.count, tables.values())) == 6 * (ALONE + 1) + 2
 
 
 @ON_25

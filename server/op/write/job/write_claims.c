@@ -158,6 +158,16 @@ static bool hides_rows(const struct coord_write *write)
             strstr(table->schema, "\"EPHEMERAL"));
 }
 
+/* False for a list such as (* EXCEPT x), by which equal bytes may fill other columns. */
+static bool has_plain_columns(const struct coord_write *write)
+{
+    char **listed;
+    size_t n;
+    bool has = insert_head_columns(write->query, strlen(write->query), &write->head, &listed, &n);
+    mem_free_texts(listed, n);
+    return has;
+}
+
 /* A batch is one block in the window, so it must not matter how soon the table forgets. And a server that
  * hashes the rows would let us find a direct INSERT by its ids, which a body lacks. */
 bool write_claims_body(const struct coord_write *write)
@@ -172,7 +182,7 @@ bool write_claims_body(const struct coord_write *write)
     uint64_t window = USUAL_WINDOW;
     table_engine_number(table->engine_plain, "replicated_deduplication_window", &window);
     return window >= USUAL_WINDOW && may_deduplicate(write, table) && !hides_rows(write) &&
-           coord_write_needs_body(write) &&
+           coord_write_needs_body(write) && has_plain_columns(write) &&
            !(write->op.coord->caps.hashes_rows && write_claims_are_needed(write));
 }
 
