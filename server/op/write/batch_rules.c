@@ -223,10 +223,13 @@ static bool shows_defaults(const struct write_insert *, const struct config *, c
     return !batch_setting_hides_defaults(name, value);
 }
 
+typedef bool setting_test(const struct write_insert *insert, const struct config *config,
+                          const char *name, const char *value);
+
 /* Returns the name of a setting that fails the test, or NULL. */
 static const char *find_setting(const struct write_insert *insert,
                                 const struct caller_profile *profile, const struct config *config,
-                                typeof(setting_joins) *passes)
+                                setting_test *passes)
 {
     const struct insert_head *head = insert->head;
     for (size_t i = 0; i < head->n_settings; i++)
