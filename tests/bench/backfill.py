@@ -93,8 +93,8 @@ class Backfill:
             self.clickhouse.query(f"TRUNCATE TABLE {table}")
         return seconds
 
-    def sides(self, views):
-        ours, theirs = self.target(views), self.target(views, syncs=True)
+    def sides(self):
+        ours, theirs = self.target(0), self.target(0, syncs=True)
         select = f"SELECT * FROM {self.source}"
         return (
             lambda: self._seconds(self._staged, ours, select, self.rows),
@@ -102,7 +102,7 @@ class Backfill:
         )
 
     def peak_megabytes(self, rows):
-        """With a view, because only then do the rows pass through chxad."""
+        """With a view, because only then may the rows pass through chxad."""
         node, tables = self.node(fresh=True), self.target(1, "key UInt64, at DateTime, name String")
         select = f"SELECT number, toDateTime(number), repeat('x', {ROW_BYTES}) FROM numbers({rows})"
         self._seconds(self._staged, tables, select, rows)
@@ -125,10 +125,9 @@ def backfill(lab, engine, store, size):
     def cell(case, label, *functions, unit="s", **more):
         return Cell(case, engine, store, label, 1, *functions, unit=unit, more=False, **more)
 
-    for views, label, reach in ((0, "no views", 1.2), (1, "1 view", 2.5)):
-        ours, theirs = sides.sides(views)
-        ours(), theirs()  # whatever is made at a first use is made now
-        yield cell("backfill", label, ours, theirs, reach=reach)
+    ours, theirs = sides.sides()
+    ours(), theirs()  # whatever is made at a first use is made now
+    yield cell("backfill", "no views", ours, theirs, reach=1.2)
     peak = sides.peak_megabytes(wide)
     label = f"{wide * ROW_BYTES / 1e9:g} GB, 1 view"
     yield cell("backfill-memory", label, lambda: peak, unit="MB", reach=64, processor=False)

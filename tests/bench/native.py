@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 
-from lab import COLUMNS, MANY_PARTS, NO_MERGES, LoadFailed, load, servers
+from lab import COLUMNS, MANY_PARTS, NO_MERGES, LoadFailed, servers
 from rounds import Cell
 
 sys.path.insert(0, str(servers.ROOT / "tests" / "e2e" / "fixtures"))
@@ -17,7 +17,6 @@ from native_clients import client_command, port_of
 
 VALUES = "number, toDateTime(number), leftPad(hex(sipHash64(number % 5000)), 16), number / 7"
 ROW_BYTES = 37  # in the format Native
-BATCH_ROWS = 1000
 COMPRESSIONS = {"uncompressed": "--compression=0", "LZ4": "--compression=1"}
 
 
@@ -67,23 +66,16 @@ class Native:
             raise LoadFailed(f"{table} holds {found} rows, not {rows}")
         self.clickhouse.query(f"TRUNCATE TABLE {table} SYNC")
 
-    def insert(self, port, table, path, rows, *flags, times=1):
-        statements = [f"INSERT INTO {table} FROM INFILE '{path}' FORMAT Native"] * times
+    def insert(self, port, table, path, rows, *flags):
+        statements = [f"INSERT INTO {table} FROM INFILE '{path}' FORMAT Native"]
         if port == self.ours:
             statements = ["BEGIN TRANSACTION", *statements, "COMMIT"]
         seconds = self.run(port, statements, *flags)
-        self.empty(table, rows * times)
+        self.empty(table, rows)
         return seconds
 
     def select(self, port, table, *flags):
         return self.run(port, [f"SELECT * FROM {table} INTO OUTFILE '/dev/null' APPEND FORMAT Native"], *flags)
-
-    def post(self, kind, table, path, times):
-        os.sync()
-        statement = f"INSERT INTO {table} FORMAT Native"
-        seconds = load(kind, self.node.url, statement, body=path, transactions=1, batches=times)["seconds"]
-        self.empty(table, BATCH_ROWS * times)
-        return seconds
 
 
 def large(sides, cell, rows):
@@ -96,28 +88,8 @@ def large(sides, cell, rows):
         yield cell("native-select", f"{size}, {name}", *reads, unit="s", more=False, reach=1.1)
 
 
-def small(sides, cell, times):
-    (_, path), table = sides.source(BATCH_ROWS), sides.table()
-
-    def by_client(port):
-        return lambda: sides.insert(port, table, path, BATCH_ROWS, times=times)
-
-    def by_http(kind):
-        return lambda: sides.post(kind, table, path, times)
-
-    others = {
-        "direct native INSERTs": by_client(sides.direct),
-        "a transaction on HTTP": by_http("write"),
-        "a transaction on HTTP, with batching": by_http("batched"),
-    }
-    sides.insert(sides.ours, table, path, BATCH_ROWS)  # whatever is made at a first use is made now
-    sides.post("write", table, path, 1)
-    for label, theirs in others.items():
-        yield cell("native-small", label, by_client(sides.ours), theirs, unit="s", more=False)
-
-
 def native(lab, engine, store, size):
-    """On the native port: a load of 1 GB with its commit, a SELECT of 1 GB, and 30 INSERTs of 1000 rows."""
+    """On the native port: a load of 1 GB with its commit, and a SELECT of 1 GB."""
     if engine != "25":
         return
     sides = Native(lab, store)
@@ -130,4 +102,3 @@ def native(lab, engine, store, size):
 
     yield from large(sides, cell, size.pick(smoke=300_000, short=27_000_000, full=27_000_000))
     yield cell("native-memory", "these loads and SELECTs", peak, unit="MB", more=False, reach=64, processor=False)
-    yield from small(sides, cell, size.pick(smoke=3, short=30, full=30))

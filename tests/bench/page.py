@@ -6,6 +6,7 @@ import statistics
 
 import report
 from lab import ENGINES, servers
+from public_tables import SHAPES
 
 PATH = servers.ROOT / "deploy" / "docs" / "measurements.md"
 MARK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
@@ -15,6 +16,23 @@ A title says whether more is better (a speed) or less (a time). The quartiles ar
 
 
 """
+PUBLIC_WAYS = {
+    "RowBinary": "a large body of RowBinary",
+    "CSV": "of CSV",
+    "JSON": "of JSONEachRow",
+    "load": "`chxa load` of that CSV",
+    "SELECT": "a large `INSERT … SELECT`, with a view",
+    "pandas": "a large frame of pandas",
+    "Arrow": "of Arrow",
+    "Polars": "of Polars",
+    "small-HTTP": "80 small INSERTs over HTTP",
+    "small-replicated": "the same, replicated, with a view",
+    "small-native": "80 on the native port",
+    "small-SELECT": "20 small `INSERT … SELECT`s",
+    "small-load": "`chxa load` of 1000 rows",
+    "small-pandas": "a frame of 1000 rows",
+}
+NARROW = ("points", "ledger")
 
 
 class Figures:
@@ -94,17 +112,6 @@ def writes(figures):
     return table(("writes × rows", "chxa", "with batching", *ways[2:]), *rows)
 
 
-def sql(figures):
-    labels = {
-        "rows over HTTP": "BEGIN .*",
-        "`INSERT … SELECT`": "INSERT … SELECT",
-        "the native port": "the native port",
-        "the native port, with a view": "the native port, with one view",
-        "the native port, with batching": "the native port with chxa_batch",
-    }
-    return table(("through", "speed"), *((name, figures.speed("entrances", label)) for name, label in labels.items()))
-
-
 def days(figures):
     cases = {
         "[`DELETE` and INSERT](load-again.md)": "delete",
@@ -120,8 +127,7 @@ def large(figures):
     speed, synced = figures.speed, "the same with `fsync_after_insert`"
     return table(
         ("work", "compared with", "speed"),
-        ("`INSERT … SELECT` of 2 million rows", synced, speed("backfill", "no views")),
-        ("`INSERT … SELECT` into a table with a view", synced, speed("backfill", "1 view")),
+        ("`INSERT … SELECT` of 2 million rows", synced, speed("backfill")),
         ("1 GB from clickhouse-client", synced, speed("native")),
         ("writes of 100 000 rows to two shards", "synchronous INSERTs", speed("shards-large", "2 shards")),
         ("writes of 100 000 rows to four shards", "synchronous INSERTs", speed("shards-large", "4 shards")),
@@ -171,28 +177,6 @@ def hardware_of(machines, may_be_busy=False):
     return hardware.pop()
 
 
-def by_version(result, place):
-    """A table of speeds. `place` gives a cell's table and column."""
-    rows = {}
-    for cell in result["cells"]:
-        name, column = place(cell)
-        rows.setdefault((ENGINES[cell["engine"]], name), {})[column] = f"{1 / cell['median']:.2f}"
-    columns = list(next(iter(rows.values())))
-    lines = ((*name, *map(row.get, columns)) for name, row in sorted(rows.items()))
-    return table(("ClickHouse", "table", *columns), *lines)
-
-
-def logs(result):
-    speeds = by_version(result, lambda cell: ("logs" if cell["case"] == "logs" else "narrow", cell["label"]))
-    return f"{speeds}\n\nMeasured on {hardware_of(result['machines'])}."
-
-
-def frames(result):
-    speeds, machines = by_version(result, lambda cell: cell["label"].split(", ")), result["machines"]
-    caveat = " The machine was busy with other work, so these figures are rough." if was_busy(machines) else ""
-    return f"{speeds}\n\nMeasured on {hardware_of(machines, may_be_busy=True)}.{caveat}"
-
-
 def public_speeds(result):
     """Returns {(version, way): {table: speed}}."""
     speeds = {}
@@ -203,13 +187,50 @@ def public_speeds(result):
     return speeds
 
 
-def public_summary(result):
-    def row(speeds):
-        worst = min(speeds, key=speeds.get)
-        return str(len(speeds)), f"{statistics.median(speeds.values()):.2f}", f"{speeds[worst]:.2f} ({worst})"
+def median_and_worst(speeds):
+    worst = min(speeds, key=speeds.get)
+    return f"{statistics.median(speeds.values()):.2f}", f"{speeds[worst]:.2f} ({worst})"
 
-    rows = [(*place, *row(speeds)) for place, speeds in public_speeds(result).items()]
+
+def public_summary(result):
+    rows = [(*place, str(len(speeds)), *median_and_worst(speeds)) for place, speeds in public_speeds(result).items()]
     return ("ClickHouse", "way", "tables", "median", "worst"), rows
+
+
+def public(result):
+    """The page's section, for a run of all ways on 25.8 and on the newest ClickHouse."""
+    speeds, machines = public_speeds(result), result["machines"]
+    groups = ([name for name, shape in SHAPES.items() if shape.count("LowCardinality")], NARROW)
+
+    def row(way):
+        usual, newest = speeds[ENGINES["25"], way], speeds[ENGINES["26"], way]
+        medians = (statistics.median(usual[name] for name in group if name in usual) for group in groups)
+        return *median_and_worst(usual), *(f"{median:.2f}" for median in medians), *median_and_worst(newest)
+
+    heads = ("job", "median", "worst", "`LowCardinality`", "narrow", f"{ENGINES['26']}: median", "worst")
+    peak = max(cell["median"] for cell in result["cells"] if cell["case"] == "public-memory")
+    caveat = "\nThe machine was busy with other work, so these figures are rough." if was_busy(machines) else ""
+    return (
+        f"{table(heads, *((text, *row(way)) for way, text in PUBLIC_WAYS.items()))}\n\n"
+        f"Measured on {hardware_of(machines, may_be_busy=True)}. chxad needed at most {peak:.0f} MB.{caveat}"
+    )
+
+
+def public_details(result):
+    """Each table, and each of its speeds."""
+    speeds = public_speeds(result)
+    shapes = [
+        (name, shape.resembles, str(len(shape.columns)), str(shape.count("LowCardinality")), shape.profile)
+        for name, shape in SHAPES.items()
+    ]
+    parts = [report.plain_table(("table", "resembles", "columns", "with LowCardinality", "profile"), shapes)]
+    for version in sorted({version for version, _ in speeds}):
+        rows = [
+            (way, *(f"{speeds[version, way][name]:.2f}" if name in speeds[version, way] else "–" for name in SHAPES))
+            for way in PUBLIC_WAYS
+        ]
+        parts.append(report.plain_table((f"speed on {version}", *SHAPES), rows))
+    return "\n\n".join(parts) + "\n"
 
 
 def machine(figures):
@@ -224,7 +245,7 @@ def machine(figures):
 
 SECTIONS = {
     one.__name__: one
-    for one in (checkpoints, sinks, bursts, writes, sql, days, large, reads, memory, pauses, machine)
+    for one in (checkpoints, sinks, bursts, writes, days, large, reads, memory, pauses, machine)
 }
 
 
@@ -242,14 +263,12 @@ def write(path, result, titles):
     """Replaces the text between the page's marks, and the files in the folder measured/ beside it."""
     folder = path.parent / "measured"
     folder.mkdir(exist_ok=True)
-    for section in logs, frames:  # each has a row for each version, so it is a run of its own
-        name = section.__name__
-        if all(cell["case"].startswith(name) for cell in result["cells"]):
-            before, rest = path.read_text().split(f"<!-- {name} -->\n")
-            after = rest[rest.index(f"<!-- {name} end -->") :]
-            path.write_text(f"{before}<!-- {name} -->\n{section(result)}\n{after}")
-            report.write_json(folder / f"{name}.json", result)
-            return
+    if all(cell["case"].startswith("public") for cell in result["cells"]):  # it has two versions, so it runs alone
+        before, rest = path.read_text().split("<!-- public -->\n")
+        path.write_text(f"{before}<!-- public -->\n{public(result)}\n{rest[rest.index('<!-- public end -->') :]}")
+        report.write_json(folder / "public.json", result)
+        folder.joinpath("public.txt").write_text(public_details(result))
+        return
     figures = Figures(result)
     path.write_text(MARK.sub(lambda mark: f"{mark[1]}{SECTIONS[mark[2]](figures)}\n{mark[3]}", path.read_text()))
     report.write_json(folder / "result.json", result)

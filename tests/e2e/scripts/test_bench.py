@@ -36,15 +36,14 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("name", ["logs", "frames"])
-def test_page_holds_the_cost_of_large_writes(tmp_path, name):
+def test_page_holds_the_speeds_on_public_tables(tmp_path):
     docs = servers.ROOT / "deploy" / "docs"
-    page, text = tmp_path / "measurements.md", (docs / "measurements.md").read_text()
-    page.write_text(re.sub(rf"(<!-- {name} -->\n).*?(<!-- {name} end)", r"\1\2", text, flags=re.S))
-    command = [BENCH, "--from", docs / "measured" / f"{name}.json", "--page", page, "--out", tmp_path / "out"]
+    page = tmp_path / "measurements.md"
+    page.write_text(re.sub(r"(<!-- public -->\n).*?(<!-- public end)", r"\1\2", (docs / page.name).read_text(), flags=re.S))
+    command = [BENCH, "--from", docs / "measured" / "public.json", "--page", page, "--out", tmp_path / "out"]
     subprocess.run(command, check=True, capture_output=True)
-    assert page.read_text() == text
+    for name in (page.name, "measured/public.txt"):
+        assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
 @pytest.mark.parametrize("suite", ["flink", "slow-flink", "connect", "spark"])
