@@ -76,6 +76,17 @@ def test_a_repeated_statement_asks_again_only_after_a_change(engine, node, start
     engine.query("CREATE OR REPLACE VIEW shown AS SELECT * FROM sums", settings={"database": engine.database})
     job.fails(inserts[0], MISSES)
 
+    live, spare = f"{engine.database}_live", f"{engine.database}_spare"
+    for database, source in (live, "t"), (spare, "sums"):
+        engine.query(f"CREATE DATABASE {database}")
+        engine.query(f"CREATE VIEW {database}.v AS SELECT d FROM {engine.table(source)}")
+    swapped = f"INSERT INTO sums SELECT d, 1 FROM {live}.v"
+    job.run("BEGIN", *[swapped] * 3)
+    engine.query(f"DROP DATABASE {live}")
+    engine.query(f"RENAME DATABASE {spare} TO {live}")
+    job.fails(swapped, MISSES)
+    engine.query(f"DROP DATABASE {live}")
+
     # Through REST, a transaction outlives a write that calls an unknown function.
     client = Client(node.url, headers={"X-ClickHouse-User": "twin"})
     call = f"INSERT INTO {engine.table('sums')} SELECT 0, late_total()"

@@ -120,6 +120,9 @@ static void keep_trace(const struct search *search, const struct view_reads *rea
         char *path =
             table_definition_path(search->coord->caps.roots[0], read->database, read->table);
         json_object_set_new_nocheck(files, path, json_string_nocheck(name));
+        /* RENAME DATABASE touches only the database's own file. */
+        memcpy(strrchr(path, '/'), ".sql", sizeof ".sql");
+        json_object_set_new_nocheck(files, path, json_string_nocheck(name));
         free(path);
         free(name);
     }
