@@ -230,10 +230,18 @@ void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
     buf_clear(&columns);
 }
 
-bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
+static bool takes_guard(const struct ch_table *table)
+{
+    return table->n_disks && !table->old_syntax;
+}
+
+bool inbox_put_guard(const struct view_graph *graph, const struct ch_caps *caps,
                      const struct scratch *inbox, struct buf *sql)
 {
-    if (table->n_disks == 0 || table->old_syntax || strcmp(table->engine, "MergeTree") == 0 ||
+    bool is_counted = true;
+    for (size_t i = 0; i < graph->n_tables; i++)
+        is_counted &= strcmp(graph->tables[i].engine, "MergeTree") == 0;
+    if (is_counted || !takes_guard(&graph->tables[0]) ||
         !ch_params_find(caps->fill_params.items, caps->fill_params.n, CAPS_FILL_SETTING))
         return false;
     sql_put(sql,
@@ -302,7 +310,8 @@ static bool takes_other_name(const struct view *view)
 bool inbox_can_feed(const struct view_graph *graph)
 {
     const struct ch_table *table = &graph->tables[0];
-    bool can = graph->n_views && !view_graph_reads_from(graph, graph) && !outbox_in(graph);
+    bool can = graph->n_views && takes_guard(table) && !view_graph_reads_from(graph, graph) &&
+               !outbox_in(graph);
     /* A view behind another one would have to read a closed table. */
     for (const struct view *view = graph->views; can && view < graph->views + graph->n_views;
          view++)

@@ -66,7 +66,7 @@ char *inbox_default_of(const struct ch_table *table, const char *name);
 
 /* Appends an ALTER that adds the constraint INBOX_GUARD, which fails any INSERT without
  * caps->fill_params. False if the count of rows shows such an INSERT, or the server is too old. */
-bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
+bool inbox_put_guard(const struct view_graph *graph, const struct ch_caps *caps,
                      const struct scratch *inbox, struct buf *sql);
 
 /* True if an inbox can feed the graph's views. It does not look at row policies. */

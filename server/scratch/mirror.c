@@ -266,10 +266,10 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     free(engine);
     struct buf sql = {0};
     if (!params->listed && !params->is_trial && params->use != SCRATCH_PREVIEW &&
-        inbox_put_guard(table, params->caps, &first, &sql)) {
+        inbox_put_guard(params->graph, params->caps, &first, &sql)) {
         struct statement *guard = add_statement(making, &sql, NULL);
         guard->database = table->database;
-        guard->is_optional = true;
+        guard->is_optional = params->graph->n_views == 0; /* else a plain inbox will do */
     }
     if (!moves)
         return;

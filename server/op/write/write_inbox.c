@@ -96,14 +96,12 @@ static bool has_policy(const struct coord_write *write)
     return false;
 }
 
-/* True if the inbox should feed the views. A substitute for the table would lack its seal. */
+/* True if the inbox should feed the views. */
 static bool may_feed(const struct coord_write *write)
 {
     const struct coord *coord = write->op.coord;
-    const struct ch_table *table = &write->graph->tables[0];
     if (!write->inbox->may_feed || write->rules == NULL || write->replaying || write->is_trial ||
-        write_has_previews(write) || has_policy(write) ||
-        (table->n_disks == 0 && write->repeat.use != SCRATCH_PLAIN))
+        write_has_previews(write) || has_policy(write))
         return false;
     char *key = unfed_key(write);
     bool has_failed = (int64_t)clock_monotonic_ms() < member_number(coord->writes->unfed, key);

@@ -4,6 +4,7 @@
 import random
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from types import SimpleNamespace
 
@@ -235,6 +236,24 @@ def test_the_inbox_lends_nothing(engine, node, recorder) -> None:
     refused(as_una(engine, f"INSERT INTO {fed[-1]} (k) SELECT 1"), "ACCESS_DENIED")
     refused(write(), "rates")
     assert rows(engine, sums) == [""]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [PLAIN, "ENGINE = Null"], ids=["MergeTree", "Null"])
+@pytest.mark.sample(1)
+def test_another_statement_adds_no_rows(engine, node, definition: str) -> None:
+    """The view's table combines rows, so their count does not show the other statement."""
+    table = engine.make("t", "k UInt32, n Int64", definition)
+    sums = engine.make("sums", "k UInt32, n Int64", "ENGINE = SummingMergeTree ORDER BY k")
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {sums} AS SELECT * FROM {table}")
+    statement = f"INSERT INTO {table} SELECT 1 + sleep(2), 1 FROM numbers(10)"
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(insert, "writes", engine, node, statement, user="twin")
+        until(lambda: statements(engine), "the statement does not run")
+        inbox = ".".join(inboxes(engine)[0].split())
+        other = insert("direct", engine, None, f"INSERT INTO {inbox} SELECT 7, 1000", user="twin")
+    assert (other.status == 200) != (write.result().status == 200)
+    assert rows(engine, sums) == ["" if other.status == 200 else "1\t10\n"]
 
 
 @only_25
