@@ -99,6 +99,8 @@ def test_as_direct_statements(engine, node, recorder, seed: int) -> None:
         selects = [select.format(n=draw.randrange(1, 200), rates=rates) for select in draw.sample(SELECTS, 4)]
         inserts = [f"INSERT INTO {tables[0]} {select}" for select in selects]
         beside = f"INSERT INTO {tables[0]} (k) SELECT 1000"
+        # There, a part does not show all rows that were sent, so chxad cannot be sure of a repeat.
+        is_unsure = engine.server.version == "25.8" and "ReplicatedSumming" in engine.query(f"SHOW CREATE {tables[0]}")
         for compared in tables, tables[:1]:  # where ClickHouse drops a repeat, it may feed the views again
             if server is None:
                 for statement in *inserts, beside:
@@ -106,7 +108,10 @@ def test_as_direct_statements(engine, node, recorder, seed: int) -> None:
             else:
                 job = Job(server, ("http", "native")[seed % 2], engine.database).run("BEGIN", *inserts)
                 insert("direct", engine, None, beside, user="twin").ok()
-                job.run("COMMIT").close()
+                if is_unsure and compared != tables:
+                    job.fails("COMMIT", "looks like a repeat").close()
+                else:
+                    job.run("COMMIT").close()
             stored.append(rows(engine, *compared))
     assert stored[2:] == stored[:2]
     assert not took_detour(recorder)
