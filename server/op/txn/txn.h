@@ -32,6 +32,7 @@ struct txn_joining {
 struct target_joining {
     uint64_t n_inserts, n_joined;
     bool has_types;   /* its views' have been asked for */
+    bool has_groups;  /* at least those of the views that aggregate */
     bool is_probed;   /* the store was asked for the claims of its first INSERTs */
     bool is_repeated; /* … and has one */
 };

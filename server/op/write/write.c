@@ -504,6 +504,7 @@ static void write_release(struct op *op)
     hash_free(write->hash);
     hash_free(write->as_sent);
     free(write->funnel.obstacle);
+    ch_params_clear(&write->funnel.params);
     write_repeat_clear(&write->repeat);
     json_decref(write->join.sent);
     json_decref(write->sight);

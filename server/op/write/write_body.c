@@ -490,6 +490,8 @@ void write_insert(struct op *op)
             ch_params_add_item(&params, caps->guest_params.items[i]);
     if (write->share.hop)
         ch_params_append(&params, &caps->share_params);
+    if (write->funnel.state == FUNNEL_TAKEN)
+        ch_params_append(&params, &write->funnel.params);
     ch_params_append(&params, &caps->insert_params);
     write_claims_ask_ids(write, write->scratch, &params);
     char *filters =

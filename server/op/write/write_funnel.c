@@ -39,6 +39,8 @@ static const struct ch_param settings[] = {
     {"additional_result_filter", ""},
     {"inject_random_order_for_select_without_order_by", "0"},
     {"query_plan_max_optimizations_to_apply", "10000"},
+    {"max_temporary_columns", "0"},
+    {"max_temporary_non_const_columns", "0"},
     /* The body would be parsed differently. The first two override the statement's FORMAT. */
     {"format", ""},
     {"input_format", ""},
@@ -50,6 +52,42 @@ static const char *const read_limits[] = {"max_rows_to_read", "max_bytes_to_read
                                           "max_rows_to_read_leaf", "max_bytes_to_read_leaf"};
 /* A block takes more memory while its strings are plain. */
 constexpr double MEMORY_BYTES_ENOUGH = 2e9;
+/* Such a body is far from min_insert_block_size_bytes, even as plain strings. */
+constexpr uint64_t UNCUT_BODY_BYTES = 16 << 20;
+
+/* ---- where blocks end ---- */
+
+/* 25.8 collects blocks before the Null table, and again behind the view, so they may get twice as
+ * large as directly. Newer servers only collect before it. */
+static bool collects_twice(const struct coord_write *write)
+{
+    return ch_version_compare(write->op.coord->caps.version, "25.9") < 0;
+}
+
+/* Lets only the view collect blocks. It then measures the real types, as a direct INSERT does. */
+static void collect_once(struct coord_write *write, const struct caller_profile *profile)
+{
+    static const struct ch_param defaults[] = {{"min_insert_block_size_rows", "1048449"},
+                                               {"min_insert_block_size_bytes", "268402944"}};
+    for (size_t i = 0; collects_twice(write) && i < sizeof defaults / sizeof *defaults; i++) {
+        const char *name = defaults[i].name;
+        const char *own = ch_params_find(profile->of_account.items, profile->of_account.n, name);
+        char *of_views = mem_printf("%s_for_materialized_views", name);
+        ch_params_add(&write->funnel.params, name, "0");
+        ch_params_add(&write->funnel.params, of_views, own ? own : defaults[i].value);
+        free(of_views);
+    }
+}
+
+/* True if a retry is known by its parts, and they might end at other rows than without the funnel.
+ * The first try may have gone the other way. The view's blocks also have the omitted columns. */
+static bool may_hide_retry(const struct coord_write *write, size_t n_listed)
+{
+    bool omits = n_listed && n_listed < write->graph->tables[0].n_columns;
+    return write->repeat.scope != DEDUP_NOWHERE && write->repeat.token == nullptr &&
+           (write->body_bytes_told == 0 || write->body_bytes_told > UNCUT_BODY_BYTES) &&
+           (omits || !collects_twice(write));
+}
 
 /* ---- obstacles: each function returns one for the caller to free, or NULL ---- */
 
@@ -94,7 +132,7 @@ static char *check_settings(const struct coord_write *write, const struct caller
 }
 
 /* True if the funnel has each column of the statement. */
-static bool lists_ordinary_columns(const struct coord_write *write)
+static bool lists_ordinary_columns(const struct coord_write *write, size_t *ret_n)
 {
     const struct ch_table *table = &write->graph->tables[0];
     const struct inbox_columns ordinary = {.names = table->columns, .n = table->n_columns};
@@ -104,6 +142,7 @@ static bool lists_ordinary_columns(const struct coord_write *write)
     for (size_t i = 0; does && i < n; i++)
         does = inbox_columns_have(&ordinary, named[i]);
     mem_free_texts(named, n);
+    *ret_n = n;
     return does;
 }
 
@@ -128,11 +167,14 @@ static char *check_statement(const struct coord_write *write)
         return mem_printf("its format is %.100s", write->head.format);
     if (!coord_write_needs_body(write))
         return mem_strdup("its statement has rows");
-    if (!lists_ordinary_columns(write))
+    size_t n_listed;
+    if (!lists_ordinary_columns(write, &n_listed))
         return mem_strdup("its list of columns has more than the names of ordinary columns");
     /* The id of a view's block is made from the view's name. */
     if (write->scratch->keeps_ids)
         return mem_strdup("chxad needs its deduplication ids to recognize a retry");
+    if (may_hide_retry(write, n_listed))
+        return mem_strdup("chxad needs the parts of a direct INSERT to recognize a retry");
     if (write->reads_id)
         return mem_strdup("a default or a view reads the query id");
     if (!ignores_blocks(write->graph))
@@ -142,7 +184,8 @@ static char *check_statement(const struct coord_write *write)
                           : funnel_obstacle(&write->graph->tables[0]));
 }
 
-/* TSV and CSV take their second row for a header if it names types, and compare them with ours. */
+/* TSV and CSV take their second row for a header if it names types, and compare them with ours.
+ * A setting may skip lines before it. */
 static char *check_body(const char *format, const struct buf *body)
 {
     if (!chxa_has_word("TSV TabSeparated TSVRaw TabSeparatedRaw CSV", format, strncmp))
@@ -152,8 +195,9 @@ static char *check_body(const char *format, const struct buf *body)
         is_quoted ^= *format == 'C' && body->data[len] == '"';
         n_rows += !is_quoted && body->data[len] == '\n';
     }
-    if (n_rows < 2 || memmem(body->data, len, "String", strlen("String")))
-        return mem_strdup("its first two rows may be a header with types");
+    if (n_rows < 2 || memmem(body->data, len, "String", strlen("String")) ||
+        memmem(body->data, body->len, "LowCardinality(", strlen("LowCardinality(")))
+        return mem_strdup("its first rows may be a header with types");
     return nullptr;
 }
 
@@ -175,14 +219,21 @@ static void advance(struct write_funnel *funnel, char *obstacle, enum funnel_sta
     funnel->obstacle = write_printable(obstacle);
 }
 
+static void take_profile(struct coord_write *write, const struct caller_profile *profile)
+{
+    advance(&write->funnel, check_settings(write, profile), FUNNEL_AWAITED);
+    collect_once(write, profile);
+}
+
 static void profile_told(void *arg, int code, struct error *error,
                          const struct caller_profile *profile)
 {
     struct coord_write *write = arg;
     error_clear(error);
-    advance(&write->funnel,
-            code ? mem_strdup("chxad could not read the settings") : check_settings(write, profile),
-            FUNNEL_AWAITED);
+    if (code)
+        advance(&write->funnel, mem_strdup("chxad could not read the settings"), FUNNEL_BYPASSED);
+    else
+        take_profile(write, profile);
     op_retry(&write->op, nullptr, 0);
 }
 
@@ -222,6 +273,7 @@ static void send_statement(struct coord_write *write)
     funnel_put_statement(table, &coord->caps, write->scratch, funnel->n_statements, &sql);
     ch_params_append(&params, &coord->caps.create_params);
     ch_params_append(&params, &coord->caps.funnel_params);
+    ch_params_append(&params, &write->funnel.params); /* the account may not be free to set them */
     ch_params_add(&params, "database", table->database);
     free(write->query_id);
     write->query_id = coord_query_id(coord, write->op.xid, "funnel");
@@ -253,7 +305,7 @@ bool write_funnel_decide(struct coord_write *write)
             caller_profile_get(write->op.coord->profiles, &key, profile_told, write);
         if (profile == nullptr)
             return false;
-        advance(funnel, check_settings(write, profile), FUNNEL_AWAITED);
+        take_profile(write, profile);
     }
     if (funnel->state != FUNNEL_AWAITED)
         return true;

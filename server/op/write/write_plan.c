@@ -346,6 +346,7 @@ static void views_found(void *arg, int code, struct error *error, struct view_gr
     write->target->joining.has_types = may_batch;
     bool for_groups =
         may_batch || write->share.hop || (code == 0 && write_funnel_may_gain(write, graph));
+    write->target->joining.has_groups = for_groups;
     if (code || !view_types_load(write->op.coord->client, graph, for_groups, may_batch,
                                  graph_loaded, write))
         graph_loaded(write, code, error, graph);
@@ -355,7 +356,10 @@ void write_views(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct coord *coord = op->coord;
-    if (write->seen->n_views && write->join.is_due && !write->target->joining.has_types)
+    const struct target_joining *joining = &write->target->joining;
+    if (write->seen->n_views &&
+        ((write->join.is_due && !joining->has_types) ||
+         (!joining->has_groups && write_funnel_may_gain(write, write->seen))))
         views_found(write, 0, NULL, write->seen);
     else if (write->seen->n_views)
         use_graph(write, write->seen);

@@ -70,8 +70,9 @@ struct write_funnel {
         FUNNEL_TAKEN,
         FUNNEL_MISCOUNTED,
     } state;
-    char *obstacle;     /* why a large body has to bypass it; or NULL */
-    uint64_t rows_read; /* by the INSERT, as ClickHouse says */
+    char *obstacle;          /* why a large body has to bypass it; or NULL */
+    uint64_t rows_read;      /* by the INSERT, as ClickHouse says */
+    struct ch_params params; /* for the INSERT, if it takes the funnel */
 };
 
 /* The parts of a write that may read tables. TEXT_VALUES are those of its body. */

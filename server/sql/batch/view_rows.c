@@ -132,6 +132,7 @@ bool view_rows_sees_block(const char *text)
                                         "lowCardinalityKeys(",
                                         "dumpColumnStructure(",
                                         "randConstant(",
+                                        "isConstant(",
                                         NULL};
     for (const char *const *call = calls; *call; call++)
         if (strstr(text, *call))

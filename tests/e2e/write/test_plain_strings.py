@@ -193,6 +193,8 @@ def test_a_write_that_could_differ_takes_the_slow_way_and_says_why(engine, node,
     types = b"k\tl\tpad\nUInt32\tLowCardinality(String)\tString\n"
     assert "header" in twins.load("FORMAT TSV", types + TSV)
     assert "TSVWithNamesAndTypes" in twins.load("FORMAT TSVWithNamesAndTypes", types + TSV)
+    assert "header" in twins.load("FORMAT TSV", b"#\n#\n" + types + TSV, input_format_tsv_skip_first_lines=2)
+    assert "max_temporary_columns" in twins.load("FORMAT TSV", TSV, max_temporary_columns=1)
     header = b'k,l,pad,"a\n\nb"\nUInt32,LowCardinality(String),String,UInt8\n'
     assert "header" in twins.load("FORMAT CSV", header + CSV.replace(b"\n", b",1\n"))
     assert "list of columns" in twins.load("(* EXCEPT l, l) FORMAT TSV", TSV)
@@ -201,6 +203,7 @@ def test_a_write_that_could_differ_takes_the_slow_way_and_says_why(engine, node,
         "e String EPHEMERAL 'e', m String MATERIALIZED e": "EPHEMERAL",
         "m UInt32 MATERIALIZED k + 1, d UInt32 DEFAULT m": "MATERIALIZED",
         "d String DEFAULT toTypeName(l)": "read by a DEFAULT",
+        "d UInt8 DEFAULT 1, m UInt8 MATERIALIZED isConstant(d)": "blocks",
     }.items():
         assert reason in Twins(engine, client, f"{COLUMNS}, {more}").load("(k, l, pad) FORMAT TSV", TSV)
     client.begin(xid).ok(201)
@@ -220,6 +223,37 @@ def test_a_retry_is_recognized(engine, client, xid, token):
     client.commit(xid).ok()
     assert all(retry["replay"] for retry in retries) and engine.count(twins.ours) == 1200
     assert n_plain(client) >= 2 or "deduplication ids" in first["slow_parsing"]
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("store_name", ["sqlite"])
+def test_a_retry_of_several_blocks_is_recognized_either_way(lab, engine_name, store_name, start_node):
+    server = servers.KINDS[engine_name](lab.folder / "plain-strings-cut", lab.zookeeper)
+    sizes = {"min_insert_block_size_bytes": 500_000, "min_chunk_bytes_for_parallel_parsing": 20_000, "max_threads": 2}
+    vars(server).update(accounts({"cut": settings(**sizes)}))
+    engine = Engine(lab._once("plain strings cut", lambda: server), "db1")
+    engine.create()
+    client = Client(start_node(engine, store_name, clickhouse_user="cut").url, headers={"X-ClickHouse-User": "cut"})
+    body = "".join(f"{k}\t{'l' * 400}\t{PAD}\n" for k in range(1200)).encode()
+    for more, n_taken in {"": 1, ", d String DEFAULT repeat('d', 300)": 0}.items():
+        table, before = engine.make(f"t{next(_numbers)}", COLUMNS + more, REPLICATED), n_plain(client)
+        xid, insert = f"cut:{n_taken}", f"INSERT INTO {table} (k, l, pad) FORMAT TSV"
+        client.begin(xid).ok(201)
+        assert client.write(xid, insert, iter([body])).ok()["parts"] > 1
+        client.write(xid, insert, iter([body]), max_memory_usage=10**9).ok()
+        client.commit(xid).ok()
+        assert (engine.count(table), n_plain(client) - before) == (1200, n_taken)
+
+
+def test_a_small_write_does_not_slow_the_next_one(engine, client, xid):
+    table = engine.make("t", COLUMNS, PLAIN)
+    sums = engine.make("sums", f"l {LOW}, n UInt64", "ENGINE = SummingMergeTree ORDER BY l")
+    select = f"SELECT l, count() AS n FROM {table} GROUP BY l"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {sums} AS {select}")
+    client.written(xid, table, b"1\ta\tb\n")
+    client.write(xid, f"INSERT INTO {table} FORMAT TSV", TSV).ok()
+    client.commit(xid).ok()
+    assert n_plain(client) == 1 and engine.value(f"SELECT sum(n) FROM {sums}") == "1201"
 
 
 @pytest.mark.both_pairs
