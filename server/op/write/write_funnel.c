@@ -50,12 +50,19 @@ static const struct ch_param settings[] = {
 /* These limit what all SELECTs of an INSERT read together. */
 static const char *const read_limits[] = {"max_rows_to_read", "max_bytes_to_read",
                                           "max_rows_to_read_leaf", "max_bytes_to_read_leaf"};
-/* A block takes more memory while its strings are plain. */
+/* A block takes more memory while its strings are plain. One of RowBinary has a million rows,
+ * however long they are. */
 constexpr double MEMORY_BYTES_ENOUGH = 2e9;
+constexpr double MEMORY_BYTES_FOR_BINARY = 4e9;
 /* Such a body is far from min_insert_block_size_bytes, even as plain strings. */
 constexpr uint64_t UNCUT_BODY_BYTES = 16 << 20;
 
 /* ---- where blocks end ---- */
+
+static bool may_be_cut(const struct coord_write *write)
+{
+    return write->body_bytes_told == 0 || write->body_bytes_told > UNCUT_BODY_BYTES;
+}
 
 /* 25.8 collects blocks before the Null table, and again behind the view, so they may get twice as
  * large as directly. Newer servers only collect before it. */
@@ -85,8 +92,7 @@ static bool may_hide_retry(const struct coord_write *write, size_t n_listed)
 {
     bool omits = n_listed && n_listed < write->graph->tables[0].n_columns;
     return write->repeat.scope != DEDUP_NOWHERE && write->repeat.token == nullptr &&
-           (write->body_bytes_told == 0 || write->body_bytes_told > UNCUT_BODY_BYTES) &&
-           (omits || !collects_twice(write));
+           may_be_cut(write) && (omits || !collects_twice(write));
 }
 
 /* ---- obstacles: each function returns one for the caller to free, or NULL ---- */
@@ -126,8 +132,11 @@ static char *check_settings(const struct coord_write *write, const struct caller
     if (found)
         return mem_printf("the setting %s would act differently", found);
     const char *memory = value_of(write, profile, "max_memory_usage", "0");
-    if (!setting_is_off(memory) && strtod(memory, nullptr) < MEMORY_BYTES_ENOUGH)
-        return mem_strdup("the setting max_memory_usage is below 2000000000");
+    double enough = may_be_cut(write) && chxa_has_prefix(write->head.format, "RowBinary")
+                        ? MEMORY_BYTES_FOR_BINARY
+                        : MEMORY_BYTES_ENOUGH;
+    if (!setting_is_off(memory) && strtod(memory, nullptr) < enough)
+        return mem_printf("the setting max_memory_usage is below %.0f", enough);
     return nullptr;
 }
 

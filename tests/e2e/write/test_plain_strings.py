@@ -189,6 +189,8 @@ def test_a_write_that_could_differ_takes_the_slow_way_and_says_why(engine, node,
     assert "limit" in twins.load("FORMAT TSV", TSV, limit=2)
     assert "offset" in twins.load("SETTINGS offset = 2 FORMAT TSV", TSV)
     assert "max_memory_usage" in twins.load("FORMAT TSV", TSV, max_memory_usage=500_000_000)
+    binary = (b"\1\0\0\0\1a\x7f" + b"p" * 127) * 8000
+    assert "max_memory_usage" in twins.load("FORMAT RowBinary", binary, iter([binary]), max_memory_usage=2 * 10**9)
     assert "trim" in twins.load("FORMAT CSV", CSV.replace(b",a,", b", a,"), input_format_csv_trim_whitespaces=0)
     types = b"k\tl\tpad\nUInt32\tLowCardinality(String)\tString\n"
     assert "header" in twins.load("FORMAT TSV", types + TSV)
