@@ -154,7 +154,6 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
     query.id = (struct wire_text){fill->query_id, strlen(fill->query_id)};
     statement->exchange.form = (struct rows_form){
         statement->connection->revision, query.is_compressed, fill->columns, fill->n_columns};
-    statement->exchange.needs_blocks = fill->needs_blocks;
     start(statement, EXCHANGE_FILLING, &query, done);
     buf_clear(&settings);
 }
@@ -166,9 +165,7 @@ bool exchange_reserve(struct native_statement *statement, size_t bytes)
     struct budget *budget = statement->connection->port->node.budget;
     struct exchange *exchange = &statement->exchange;
     size_t more = bytes > exchange->held ? bytes - exchange->held : 0;
-    if (exchange->needs_blocks)
-        budget_take_anyway(budget, more);
-    else if (!budget_take_leaving(budget, more, budget ? budget->bytes_max / 2 : 0))
+    if (!budget_take_leaving(budget, more, budget ? budget->bytes_max / 2 : 0))
         return false;
     exchange->held += more;
     return true;

@@ -49,7 +49,6 @@ struct exchange {
     struct buf answer; /* of our query */
     /* of the INSERT */
     struct rows_form form; /* with columns if the write can use its blocks */
-    bool needs_blocks;     /* as in struct coord_fill. The number of inboxes limits that memory */
     struct rows_tail tail;
     struct buf kept; /* the client's bytes, while they are few and chxad must read them */
     size_t held;     /* of the memory budget */

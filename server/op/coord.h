@@ -345,7 +345,6 @@ struct coord_fill {
     /* Or NULL. If the blocks are small and have these columns, pass them to coord_write_blocks. */
     const struct batch_column *columns;
     size_t n_columns;
-    bool needs_blocks; /* even if memory is short: the write would miss a repeat without them */
 };
 struct coord_collect {
     const char *key; /* ClickHouse would ask in the same way for the rows of writes with one key */

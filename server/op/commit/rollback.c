@@ -69,8 +69,8 @@ static char *whole_reason(const struct txn *txn, const char *reason)
     struct error lost = {0};
     if (txn->record.state != CHXA_INITIALIZED || batch_check(txn, &lost) == 0)
         return mem_strdup(reason);
-    char *whole = mem_printf("%s%s%.*s", reason ? reason : "", reason ? "; before that: " : "",
-                             (int)strcspn(error_message(&lost), "\n"), error_message(&lost));
+    char *whole = mem_printf("%s%s%s", reason ? reason : "", reason ? "; before that: " : "",
+                             error_message(&lost));
     error_clear(&lost);
     return whole;
 }

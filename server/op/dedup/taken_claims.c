@@ -15,9 +15,6 @@
  * To store ours, the next try replaces that version of the claim. An implicit transaction is not emptied,
  * but rolled back by retried_batch.h.
  *
- * A batch is dropped only if each INSERT that has joined it is a repeat. That takes a race with another run,
- * because an INSERT whose claim is in the store does not join.
- *
  * A job may have thousands of claims. The first question costs a few queries for each table. The second is
  * about all that a claimant has in the table, and is split in halves only if some of that is gone.
  */
@@ -413,38 +410,10 @@ static void find_repeated(struct held *first, const struct held *end)
     json_decref(blocks);
 }
 
-/* Marks the claims of a batch, if each of its INSERTs repeats one. */
-static void find_repeated_batch(struct held *first, const struct held *end)
-{
-    bool is_repeat = true;
-    for (const struct held *it = first; it < end; it++)
-        is_repeat &= it->state == HELD_TAKEN && claim_compare(it->ours, &it->theirs) == CLAIM_SAME;
-    for (struct held *it = first; it < end; it++)
-        it->is_repeat = is_repeat;
-}
-
-/* Does without the write's last claim, that of its body, if those bytes have made other blocks before. Such a
- * body never joins, and clients that keep sending it, as with now(), must not fight over its claim. */
-static void spare_body(const struct held *first, struct held *last)
-{
-    bool has_others = last->ours->is_body && last->state == HELD_STALE && !last->theirs.is_joined;
-    for (const struct held *it = first; it < last; it++)
-        has_others &= it->state == HELD_FREE;
-    if (has_others)
-        last->state = HELD_OURS;
-}
-
 static void sort_taken(struct taken_claims *taken)
 {
-    for (size_t i = 0; i < taken->claims.n; i = end_of_write(taken, i)) {
-        struct held *first = &taken->held[i], *end = &taken->held[end_of_write(taken, i)];
-        if (first->ours->is_joined) {
-            find_repeated_batch(first, end);
-        } else {
-            spare_body(first, end - 1);
-            find_repeated(first, end);
-        }
-    }
+    for (size_t i = 0; i < taken->claims.n; i = end_of_write(taken, i))
+        find_repeated(&taken->held[i], &taken->held[end_of_write(taken, i)]);
     taken->sorted = (struct held **)mem_array(taken->claims.n, sizeof *taken->sorted);
     for (struct held *it = taken->held; it < taken->held + taken->claims.n; it++)
         if (it->state == HELD_TAKEN) {
@@ -656,14 +625,10 @@ static json_t *question_of(const struct taken_claims *taken)
         /* A share has an id of its own, and a conversion has other writes. */
         bool is_apart = !theirs->on_shards && !first->claimant->is_converted &&
                         !member_true(held->meta, "is_mixed");
-        if (!held->ours->is_body)
-            widen(only, "partitions", held->theirs.partition);
+        widen(only, "partitions", held->theirs.partition);
         widen(only, "writes", is_apart ? held->theirs.write_id : "");
         if (i == taken->at || held->write != taken->sorted[i - 1]->write)
             add_ours(taken, held->write, only);
-        /* An equal body has filled the same partitions, but its batch may have filled more. */
-        for (size_t j = 0; held->ours->is_body && j < held->write->n_parts; j++)
-            widen(only, "partitions", held->write->parts[j].partition_id);
     }
     if (json_is_null(json_object_get(only, "partitions")))
         json_object_del(only, "partitions");
@@ -796,12 +761,6 @@ static const char *obstacle(const struct taken_claims *taken, const struct held 
         return "its tables may lack some of what it wrote. Run chxa show for it first";
     if (!held->is_repeat && held->ours->has_token)
         return "only their " INSERT_TOKEN " is known to be the same. New rows need a new one";
-    if (!held->is_repeat && held->ours->is_joined)
-        return "it joins several INSERTs, and only some of them are known to be repeats. Run the "
-               "job again";
-    if (!held->is_repeat && held->ours->is_body)
-        return "that transaction has joined the same bytes with other INSERTs, and had other "
-               "settings or defaults";
     if (!held->is_repeat)
         return "only some rows or columns of the two INSERTs are known to be the same, or only a "
                "view's table would drop them";
@@ -887,36 +846,6 @@ static const struct held *find_regrouped(const struct taken_claims *taken)
     return has_other && txn_claims_may_have_twins(&taken->txn->record) ? repeat : nullptr;
 }
 
-/* Returns the claim of a repeat that has other bytes than the earlier INSERT, if one of the two transactions
- * has joined INSERTs into its table, and we would store more rows there. Those may be repeats in other bytes,
- * too. An INSERT that claims no body, such as a large one, shows nothing about its bytes. */
-static const struct held *find_respelled(const struct taken_claims *taken)
-{
-    json_t *joined = mem_made(json_object()), *filled = mem_made(json_object());
-    const struct held *found = nullptr;
-    for (const struct held *it = taken->held; it < taken->held + taken->claims.n; it++) {
-        if (it->ours->is_joined)
-            json_object_set_new(joined, it->ours->table, json_true());
-        if (json_object_get(taken->repeats, it->ours->write_id) == nullptr)
-            json_object_set_new(member_object(filled, it->ours->table), it->ours->database,
-                                json_true());
-    }
-    for (size_t i = 0, next; i < taken->claims.n; i = next) {
-        next = end_of_write(taken, i);
-        const struct held *first = &taken->held[i], *last = &taken->held[next - 1];
-        const struct claim *ours = first->ours;
-        bool has_joined = member_true(first->meta, "has_joined") ||
-                          (last->ours->is_body && json_object_get(joined, ours->table));
-        if (first->is_repeat && first->is_kept && has_joined &&
-            (!last->ours->is_body || last->state == HELD_FREE) &&
-            json_object_get(json_object_get(filled, ours->table), ours->database))
-            found = first;
-    }
-    json_decref(joined);
-    json_decref(filled);
-    return found;
-}
-
 /* The claims of the last write come first. Returns false if it has refused the transaction. */
 static bool judge_in_order(struct taken_claims *taken)
 {
@@ -941,16 +870,12 @@ static void judge_writes(struct op *op)
     if (!judge_in_order(taken))
         return;
     void *first = json_object_iter(taken->repeats);
-    const struct held *regrouped = find_regrouped(taken), *respelled = find_respelled(taken);
+    const struct held *regrouped = find_regrouped(taken);
     if (first == nullptr || taken->foreseen) {
         op_end(op, 0);
     } else if (regrouped) {
         refuse(taken, regrouped, CHXA_COMMITTED,
                "the load joins its files into writes, and another one may have stored files too");
-    } else if (respelled) {
-        refuse(taken, respelled, CHXA_COMMITTED,
-               "it has those rows in another format or order. chxad knows joined INSERTs only by "
-               "their bytes, so it would miss such repeats among the other writes");
     } else if (is_implicit(taken) && chxa_record_totals(&taken->txn->record).inserts == 1) {
         mem_replace(&taken->txn->repeated, json_string_value(json_object_iter_value(first)));
         op_fail(op, CHXA_E_REPEATED,

@@ -12,9 +12,7 @@
 #include <string.h>
 
 #define TEXTS(X) X(database) X(table) X(partition) X(identity) X(id) X(proof)
-#define FLAGS(X)                                                                                   \
-    X(is_sure)                                                                                     \
-    X(has_token) X(has_defaults) X(on_shards) X(by_view) X(views_too) X(is_body) X(is_joined)
+#define FLAGS(X) X(is_sure) X(has_token) X(has_defaults) X(on_shards) X(by_view) X(views_too)
 
 static const char *keep(struct claims *claims, const char *text)
 {
@@ -59,8 +57,6 @@ const char *claim_xid(const struct claim *claim, char ret_xid[static CLAIM_XID_B
 enum claim_match claim_compare(const struct claim *ours, const struct claim *theirs)
 {
     if (*ours->id && *theirs->id && strcmp(ours->id, theirs->id) != 0)
-        return CLAIM_OTHER;
-    if (ours->is_body && !ours->is_joined && !theirs->is_joined)
         return CLAIM_OTHER;
     bool is_same = ours->is_sure && ours->n_blocks == theirs->n_blocks &&
                    strcmp(ours->proof, theirs->proof) == 0;

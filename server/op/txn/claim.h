@@ -4,9 +4,6 @@
  * table and after what ClickHouse compares: the block's id, or the checksum of its part. So two INSERTs
  * have a claim in common if ClickHouse would drop a block of the second.
  *
- * An INSERT that has joined a batch unasked has no block of its own. So a small INSERT also claims its
- * *body*. That claim counts only if one of the two INSERTs has joined.
- *
  * op/write/job/write_claims.c makes a write's claims, and its entry keeps them. txn_claims.h puts them
  * into the store.
  *
@@ -39,8 +36,6 @@ struct claim {
     bool on_shards;        /* the rows go through a Distributed table */
     bool by_view;          /* a view fills that table */
     bool views_too;        /* the INSERT's settings let views deduplicate */
-    bool is_body;          /* it is named after the bytes of an INSERT */
-    bool is_joined;        /* … and `write_id` is the batch that this INSERT has joined */
 };
 
 /* A list that owns its texts. Start with it zeroed. */

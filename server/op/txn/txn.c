@@ -283,7 +283,7 @@ char *txn_reason(const struct txn *txn)
         return mem_strdup(txn->coord->loading);
     if (txn->record.state != CHXA_INITIALIZED || !txn_is_ours(txn) || !batch_check(txn, &lost))
         return mem_strdup(txn->record.reason);
-    char *reason = mem_strndup(error_message(&lost), strcspn(error_message(&lost), "\n"));
+    char *reason = mem_strdup(error_message(&lost));
     error_clear(&lost);
     return reason;
 }

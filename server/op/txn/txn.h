@@ -30,11 +30,9 @@ struct txn_joining {
     enum { QUOTA_UNKNOWN, QUOTA_NONE, QUOTA_MAY_APPLY } quota;
 };
 struct target_joining {
-    uint64_t n_inserts, n_joined;
-    bool has_types;   /* its views' have been asked for */
-    bool has_groups;  /* at least those of the views that aggregate */
-    bool is_probed;   /* the store was asked for the claims of its first INSERTs */
-    bool is_repeated; /* … and has one */
+    uint64_t n_inserts;
+    bool has_types;  /* its views' have been asked for */
+    bool has_groups; /* at least those of the views that aggregate */
 };
 
 /* A target as last seen by this transaction in this process. */
@@ -103,8 +101,7 @@ struct txn {
     char *noted;
     bool announcing; /* the first write is creating the journal and setting has_writes */
     bool fenced;     /* Initialized, and its sink has a newer epoch */
-    /* Why acknowledged writes were lost, or NULL. Lines after the first may quote rows. */
-    char *lost;
+    char *lost;      /* why acknowledged writes were lost, or NULL */
     struct txn_joining joining;
     /* The encoded writes, for the change that ends Initialized. Only txn->op and its worker threads
      * use them. */

@@ -145,13 +145,6 @@ char *txn_claims_encode(const struct txn *txn)
     for (size_t i = 0; i < record->n_writes; i++)
         if (record->writes[i].merged)
             json_object_set_new(merged, record->writes[i].write_id, json_true());
-    json_t *small = mem_made(json_object()), *joined = mem_made(json_object());
-    for (const struct claim *claim = claims.items; claim < claims.items + claims.n; claim++) {
-        if (claim->is_body)
-            json_object_set_new(small, claim->write_id, json_true());
-        if (claim->is_joined)
-            json_object_set_new(joined, claim->table, json_true());
-    }
     for (const struct claim *claim = claims.items; claim < claims.items + claims.n; claim++) {
         char xid[CLAIM_XID_BYTES];
         json_t *stale = json_object_get(txn->stale_claims, claim_xid(claim, xid));
@@ -159,18 +152,14 @@ char *txn_claims_encode(const struct txn *txn)
             continue;
         /* Of two equal writes, either one may be the last whose rows are left. */
         bool is_mixed = json_object_get(merged, claim->write_id) || json_object_get(changes, xid);
-        json_t *has_joined =
-            json_object_get(small, claim->write_id) ? json_object_get(joined, claim->table) : NULL;
-        json_t *meta = json_pack("{s:s, s:I, s:o*, s:O*}", "xid", record->xid, "created_ms",
-                                 (json_int_t)record->created_ms, "is_mixed",
-                                 is_mixed ? json_true() : NULL, "has_joined", has_joined);
+        json_t *meta =
+            json_pack("{s:s, s:I, s:o*}", "xid", record->xid, "created_ms",
+                      (json_int_t)record->created_ms, "is_mixed", is_mixed ? json_true() : NULL);
         claim_put_meta(claim, meta);
         json_object_set_new(changes, xid,
                             json_pack("{s:o, s:O*}", "meta", meta, "replaces", stale));
     }
     char *text = json_object_size(changes) ? mem_made(json_dumps(changes, JSON_COMPACT)) : NULL;
-    json_decref(small);
-    json_decref(joined);
     json_decref(merged);
     json_decref(changes);
     claims_clear(&claims);

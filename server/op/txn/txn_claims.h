@@ -6,7 +6,6 @@
  *
  *   xid, created_ms   of the transaction
  *   is_mixed          the parts of its INSERT cannot be told from those of others
- *   has_joined        that INSERT has claimed its body, and others into its table have claimed only theirs
  *
  * It makes the claims with the change that prepares or decides the transaction (store_cas), so a prepared
  * one is never refused. Of many claims, some are made just before that change. Nobody may take those while

@@ -43,7 +43,6 @@ struct batch {
     bool ended;                 /* the INSERT's body is complete */
     size_t n_taken;
     struct joined *joined; /* one for each of them; or NULL */
-    struct claims claims;
     uint64_t opened_ms, used_ms;
     TAILQ_HEAD(batch_items, batch_item) queue;
 };
@@ -71,7 +70,6 @@ static void batch_free(struct batch *batch)
     view_graph_release(batch->graph);
     json_decref(batch->sent);
     free(batch->joined);
-    claims_clear(&batch->claims);
     free(batch);
 }
 
@@ -85,8 +83,6 @@ static void feed(struct batch *batch)
             batch->joined = mem_grow(batch->joined, batch->n_taken, sizeof *batch->joined);
             batch->joined[batch->n_taken] = (struct joined){item->number, item->header.n_rows};
         }
-        if (item->claim)
-            claims_add(&batch->claims, item->claim);
         size_t skipped = batch->n_taken++ ? item->header.bytes : 0;
         if (batch->n_taken > 1 && item->header.gap)
             coord_write_data(batch->insert, item->header.gap, strlen(item->header.gap));
@@ -97,7 +93,6 @@ static void feed(struct batch *batch)
     if (batch->ending && batch->wants && !batch->ended && TAILQ_EMPTY(&batch->queue)) {
         batch->ended = true;
         write_note_batch(batch->insert, batch->n_taken, batch->partitions_max, batch->sent);
-        write_repeat_store(batch->insert, &batch->claims);
         coord_write_end(batch->insert);
     }
 }
@@ -167,7 +162,7 @@ static char *blame_joined(const struct batch *batch, const char *message)
     buf_printf(
         &text,
         " of this transaction, into %s.%s, has failed after its response, because chxad joins "
-        "small INSERTs. Roll back. To get each error at once, begin with chxa_batch = 0.\n"
+        "small INSERTs. Roll back. To get each error at once, begin with chxa_batch = 0. "
         "ClickHouse counts rows from INSERT %" PRIu64 " on: %s",
         batch->graph->tables[0].database, batch->graph->tables[0].table, first->number, message);
     return buf_take(&text);

@@ -26,7 +26,6 @@
 #ifndef CHXA_OP_BATCH_H
 #define CHXA_OP_BATCH_H
 
-#include "op/txn/claim.h"
 #include "op/txn/txn.h"
 #include "op/write/batch_rules.h"
 
@@ -40,7 +39,6 @@ struct batch_item {
     uint64_t partitions_max; /* from batch_rules_check */
     json_t *sent;            /* the clock_defaults that batch_rules_check_body has found in it */
     uint64_t number; /* of an INSERT that joins unasked, in its session's transaction; else 0 */
-    const struct claim *claim; /* of its body, for the batch to make; or NULL */
     /* Code 0: an INSERT has the body. May be called before batch_put returns. */
     void (*taken)(struct batch_item *item, int code, const struct error *error);
 };

@@ -114,8 +114,8 @@ static const struct op_step write_steps[] = {
     {"repeats", write_join_scope, STEP_LEADS | STEP_CACHED, FOR_SQL},
     /* the first such write: set `batch` in the store */
     {"joining", write_note_joining, STEP_SENDS, FOR_SQL},
-    /* join, unless it may be a repeat */
-    {"join", write_join, STEP_LEADS | STEP_READS, FOR_SQL},
+    /* put it into a batch */
+    {"join", write_join, STEP_LEADS, FOR_SQL},
     /* a DELETE: check the caller, and freeze the condition */
     {"freeze", write_freeze, STEP_LEADS, FOR_DELETE},
     /* lock a disk that gets its first rows; first write: create the transaction's journal */

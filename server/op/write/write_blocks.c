@@ -39,8 +39,7 @@ void write_blocks_expect(struct coord_write *write)
 
 void coord_write_blocks(struct coord_write *write, const void *rows, size_t len)
 {
-    write_repeat_put_blocks(write, rows, len);
-    if (!write->inbox->is_full && !write_keep(write, rows, len))
+    if (!write_keep(write, rows, len))
         write_drop_kept(write);
 }
 
@@ -100,8 +99,6 @@ void coord_write_collected(struct coord_write *write, struct error *error, const
     write->is_filling = false;
     if (error->code && write->abort.code == 0)
         error_move(&write->abort, error);
-    if (len)
-        write_repeat_put_blocks(write, rows, len);
     write->body_ended = len > 0 && write_keep(write, rows, len);
     op_retry(&write->op, NULL, 0);
 }

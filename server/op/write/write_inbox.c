@@ -384,10 +384,8 @@ static void let_caller_fill(struct coord_write *write)
         .query_id = write->query_id,
         .settings = settings.items,
         .n_settings = settings.n,
-        .columns =
-            write->inbox->is_full && !write_claims_body(write) ? NULL : write->inbox->columns,
+        .columns = write->inbox->is_full ? NULL : write->inbox->columns,
         .n_columns = write->inbox->listed.n,
-        .needs_blocks = write_claims_body(write),
     };
     write->own.filler->run(write->arg, &what);
     op_sent(&write->op);

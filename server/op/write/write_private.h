@@ -30,8 +30,6 @@ struct write_repeat {
     enum scratch_use use;
     struct hash *body; /* its fingerprint, until that gives body_digest; or NULL */
     char body_digest[HASH_HEX_BYTES + 1];
-    struct hash *bytes; /* likewise the SHA-256 of a body that gets a claim */
-    char bytes_digest[HASH_HEX_BYTES + 1];
     struct write_block *blocks;
     size_t n_blocks;
     size_t witness; /* the first table of the graph that may deduplicate the rows */
@@ -42,10 +40,8 @@ struct write_repeat {
 
 /* See job/write_join.c. */
 struct write_join {
-    bool is_due;    /* it joins a batch if it can, although nobody has asked for one */
-    json_t *sent;   /* the columns that each row must have; NULL until they are known */
-    size_t n_reads; /* of the store, in flight */
-    bool is_taken;  /* the store has a claim of it, or has not answered */
+    bool is_due;  /* it joins a batch if it can, although nobody has asked for one */
+    json_t *sent; /* the columns that each row must have; NULL until they are known */
 };
 
 /* See delete/on_shards.c. */
@@ -330,12 +326,6 @@ op_step_run *write_first_check(const struct coord_write *write);
 bool write_may_repeat(const struct coord_write *write);
 /* Takes a piece of the body, before it is counted. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
-/* Takes all blocks of a native client. */
-void write_repeat_put_blocks(struct coord_write *write, const void *rows, size_t len);
-/* True if the write's body gets a claim, unless it is large. */
-bool write_claims_body(const struct coord_write *write);
-/* Gives the write's entry these claims. A share's are its root's. */
-void write_repeat_store(struct coord_write *write, const struct claims *claims);
 void write_repeat_clear(struct write_repeat *repeat);
 /* True if the write, whose body has ended, must run by itself because of its token. */
 bool write_repeat_bars_batch(struct coord_write *write);

@@ -252,8 +252,7 @@ static void use_kind(struct coord_write *write, bool can_be_full)
     bool is_full = inbox->is_full = can_be_full && write->graph->n_views == 0;
     settle_settings(write);
     bool has_blocks = write_blocks_are_plain(write);
-    bool needs_query =
-        !is_full || (has_blocks && (follows_batches(write) || write_claims_body(write)));
+    bool needs_query = !is_full || (has_blocks && follows_batches(write));
     int code = 0;
     if (needs_query)
         code = inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);

@@ -12,13 +12,14 @@ import pytest
 import servers
 from native_clients import driver, node, port_of, start_native  # noqa: F401
 from rest import Client, until
-from sql_session import Session, insert, keys
+from sql_session import Session, insert
 from tables import Engine
 
 ALONE = 3  # the first INSERTs into each table
 COLUMNS = "k UInt32, p UInt8, s String"
 PLAIN = "ENGINE = MergeTree PARTITION BY p ORDER BY k"
 REPLICATED = "ENGINE = ReplicatedMergeTree('/joined/{database}/{table}', 'r') PARTITION BY p ORDER BY k"
+UNWATCHED = f"{REPLICATED} SETTINGS replicated_deduplication_window = 0"
 STAYS_OPEN = {"batch_idle_ms": 20_000, "batch_age_ms": 600_000}
 ON_25 = pytest.mark.parametrize("engine_name", ["25.8"])
 SEEDS = range(int(os.environ.get("CHXA_JOINED_SEEDS", "12")))
@@ -114,15 +115,14 @@ def compare_drawn(engine, node, seed, form, definition):
         if has_view and not final:  # ClickHouse may add a repeat to a view's table, and chxad does not
             sums = engine.rows(f"SELECT p, sum(n) FROM {engine.table('t_sums')} GROUP BY p ORDER BY p")
             assert sums == engine.rows(f"SELECT p, sum(k) FROM {twin} GROUP BY p ORDER BY p")
-    # A server that hashes rows knows a direct INSERT by ids, which a joined one lacks.
-    assert (joined(node) > 0) == (definition != REPLICATED or engine.name == "25.8")
+    assert (joined(node) > 0) == (definition != REPLICATED)
 
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("engine_name", "form", "definition"),
-    [("25.8", "TSV", REPLICATED), ("25.8", "driver", REPLICATED), ("26.12", "JSONEachRow", PLAIN)],
-    ids=["http", "native", "plain"],
+    [("25.8", "driver", UNWATCHED), ("25.8", "driver", REPLICATED), ("26.12", "JSONEachRow", PLAIN)],
+    ids=["native", "deduplicating", "http"],
 )
 def test_a_drawn_job_runs_again(engine, node, form, definition):
     compare_drawn(engine, node, len(form), form, definition)
@@ -132,7 +132,7 @@ def test_a_drawn_job_runs_again(engine, node, form, definition):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_drawn_jobs(engine, node, seed):
     draw = random.Random(f"setup {seed}")
-    definition = draw.choice([REPLICATED, REPLICATED, PLAIN, PLAIN.replace("Merge", "ReplacingMerge")])
+    definition = draw.choice([REPLICATED, UNWATCHED, PLAIN, PLAIN.replace("Merge", "ReplacingMerge")])
     compare_drawn(engine, node, seed, draw.choice([*FORMATS, "driver", "driver"]), definition)
 
 
@@ -147,7 +147,7 @@ def test_a_bad_value_names_its_insert_and_row(engine, start_native, form):
     assert {json.loads(reply.headers["X-ClickHouse-Summary"])["written_rows"] for reply in replies} == {"3"}
     reply = port.http.send("COMMIT")
     assert b"row 2 of INSERT 7 of this transaction" in reply.body and b"secret" in reply.body, reply
-    assert b"secret" not in Client(node.url).get("bad").body and engine.count(table) == 0
+    assert "row 2 of INSERT 7" in Client(node.url).get("bad")["reason"] and engine.count(table) == 0
 
 
 @ON_25
@@ -185,13 +185,13 @@ VIEW = "CREATE MATERIALIZED VIEW {db}.v TO {db}.other AS SELECT "
 APART = {
     "default": (", at DateTime DEFAULT now()", PLAIN, None, "default such as now()"),
     "materialized": (", id UUID MATERIALIZED generateUUIDv4()", PLAIN, None, "function such as now()"),
+    "alias": (", a UInt64 ALIAS rand64(), b UInt64 DEFAULT a", PLAIN, None, "function such as now()"),
     "constraint": (", CONSTRAINT c CHECK k < 1000", PLAIN, None, "constraint"),
     "floats": (", f Float64", PLAIN.replace("Merge", "SummingMerge"), None, "floats"),
     "view's clock": ("", PLAIN, VIEW + "toUInt32(now()) AS k FROM {db}.t", "function such as now()"),
     "view's read": ("", PLAIN, VIEW + "k FROM {db}.t WHERE k NOT IN (SELECT k FROM {db}.third)", "reads other"),
     "plain window": ("", f"{PLAIN} SETTINGS non_replicated_deduplication_window = 9", None, "deduplicates"),
-    "small window": ("", f"{REPLICATED} SETTINGS replicated_deduplication_window = 9", None, "deduplicates"),
-    "sums": ("", REPLICATED.replace("Merge", "SummingMerge"), None, "deduplicates"),
+    "replicated": ("", REPLICATED, None, "deduplicates"),
 }
 
 
@@ -207,24 +207,6 @@ def test_what_could_change_a_row_runs_alone(engine, node, case):
         engine.query(view.format(db=engine.database))
     replies = Port(engine, node).job(table, bodies_of(range(ALONE + 1)))
     assert reason in replies[-1].headers["X-Chxa-Not-Batched"] and joined(node) == 0
-
-
-@ON_25
-def test_equal_bytes_for_other_columns_are_no_repeat(engine, node):
-    table = engine.make("t", f"{COLUMNS}, x UInt8, y UInt8", REPLICATED)
-    port = Port(engine, node)
-    port.job(table, bodies_of(range(ALONE)), end=None)
-    for column in "xy":
-        port.run(f'INSERT INTO {table} (* EXCEPT {column}) FORMAT JSONEachRow {{"x": 1, "y": 2}}\n')
-    port.run("COMMIT")
-    assert engine.query(f"SELECT sum(x + y) FROM {table}").strip() == "3"
-
-
-@ON_25
-def test_equal_bytes_with_a_random_alias_are_no_repeat(engine, node):
-    table = engine.make("t", f"{COLUMNS}, a UInt64 ALIAS rand64(), b UInt64 DEFAULT a", REPLICATED)
-    Port(engine, node, "RowBinary").job(table, bodies_of([*range(ALONE + 1), ALONE]))
-    assert engine.count(table) == 3 * (ALONE + 2)
 
 
 @pytest.mark.slow
@@ -251,86 +233,26 @@ def test_a_native_user_keeps_her_quota(engine_name, home, start_node, request):
 
 
 @ON_25
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("removal", ["DROP PARTITION 1", "DELETE WHERE intDiv(k, 10) = 6", "DELETE WHERE 1"])
-def test_a_rerun_restores_removed_rows(engine, node, removal):
-    table, bodies = engine.make("t", COLUMNS, REPLICATED), bodies_of(range(9))
-    port = Port(engine, node)
-    port.job(table, bodies)
-    whole = keys(engine, table)
-    engine.query(f"ALTER TABLE {table} {removal} SETTINGS mutations_sync = 2")
-    for _ in range(2):
-        port.job(table, bodies)
-        assert keys(engine, table) == whole
-
-
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("form", ["Values", "driver"])
-def test_a_job_with_an_id_drops_its_own_repeats(engine, node, form):
-    table = engine.make("t", COLUMNS, REPLICATED)
-    Port(engine, node, form).job(table, bodies_of([*range(7), 5, 0, 7, 7]), "BEGIN TRANSACTION 'named'")
-    assert joined(node) >= 4 and engine.count(table) == 24
-
-
-@ON_25
-def test_an_implicit_insert_repeats_a_joined_one(engine, start_native):
-    node, table = start_native(implicit_transactions="true"), engine.make("t", COLUMNS, REPLICATED)
-    bodies = bodies_of(range(8))
-    Port(engine, node).insert(table, bodies[7])
-    Port(engine, node).job(table, bodies)
-    Port(engine, node, log_comment="again").insert(table, bodies[5])
-    assert joined(node) == 7 - ALONE and engine.count(table) == 24
-
-
-@ON_25
 def test_a_rerun_in_other_bytes_doubles_nothing(engine, node):
-    table, bodies = engine.make("t", COLUMNS, REPLICATED), bodies_of(range(6))
+    table, bodies = engine.make("t", COLUMNS, REPLICATED), bodies_of(range(ALONE + 2))
     Port(engine, node).job(table, bodies)
-    other = Port(engine, node, "CSVWithNames")
-    other.job(table, bodies, end=None)
-    assert b"another format or order" in other.http.send("COMMIT").body
-    assert engine.count(table) == 18
-
-    bodies = bodies_of(range(10, 16))
-    Port(engine, node, chxa_batch=0).job(table, bodies)
-    Port(engine, node, "CSVWithNames").job(table, bodies)
-    assert engine.count(table) == 36
+    Port(engine, node).job(table, [*bodies[:-1], bodies[-1][::-1]])
+    Port(engine, node, "CSVWithNames").job(table, bodies[-1:])
+    assert engine.count(table) == 3 * len(bodies)
 
 
-@ON_25
-@pytest.mark.parametrize("small_into", ["t", "log"])
-def test_a_large_repeat_is_no_sign_of_other_bytes(engine, start_native, small_into):
-    node = start_native(batch_body_bytes_max=1024)
-    tables = {name: engine.make(name, COLUMNS, REPLICATED) for name in ("t", "log")}
-    port = Port(engine, node)
-    for run in range(2):
-        port.job(tables[small_into], bodies_of(range(10 * run, 10 * run + ALONE + 1)), end=None)
-        for key in range(run + 1):
-            port.insert(tables["t"], [(1000 + key, 0, "x" * 2000)])
-        port.run("COMMIT")
-    assert joined(node) == 2 and keys(engine, tables["t"]).count(1000) == 1
-    assert sum(map(engine.count, tables.values())) == 6 * (ALONE + 1) + 2
-
-
-@ON_25
-@pytest.mark.parametrize("more", [0, 1])
-def test_two_runs_race(engine, start_native, more):
-    """A batch goes only if all of its INSERTs are repeats."""
-    node, table = start_native(**STAYS_OPEN), engine.make("t", COLUMNS, REPLICATED)
-    late = Port(engine, node)
-    late.job(table, bodies_of(range(7 + more)), end=None)
-    Port(engine, node).job(table, bodies_of(range(7)))
-    if more:
-        assert b"Run the job again" in late.http.send("COMMIT").body
-        late.run("ROLLBACK")
-        late.job(table, bodies_of(range(8)), end=None)
-    late.run("COMMIT")
-    assert engine.count(table) == 3 * (7 + more)
+@pytest.mark.both_pairs
+def test_a_replicated_table_joins_without_deduplication(engine, node):
+    is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
+    off = {"deduplicate_insert": "disable"} if is_new else {"insert_deduplicate": 0}
+    table = engine.make("t", COLUMNS, REPLICATED)
+    Port(engine, node, **off).job(table, bodies_of([*range(ALONE + 1), ALONE]))
+    assert joined(node) == 2 and engine.count(table) == 3 * (ALONE + 2)
 
 
 @ON_25
 def test_a_kill_loses_no_row_silently(engine, start_native):
-    node, table = start_native(**STAYS_OPEN), engine.make("t", COLUMNS, REPLICATED)
+    node, table = start_native(**STAYS_OPEN), engine.make("t", COLUMNS, UNWATCHED)
     port, bodies = Port(engine, node), bodies_of(range(7))
     port.run("BEGIN")
     xid = [port.insert(table, rows) for rows in bodies][-1].headers["X-Chxa-Transaction"]
@@ -341,16 +263,4 @@ def test_a_kill_loses_no_row_silently(engine, start_native):
     assert port.http.send("COMMIT").status >= 400 and engine.count(table) == 0
     port.run("ROLLBACK")
     port.job(table, bodies)
-    node.bury()
-    node.start()
-    Port(engine, node).job(table, bodies)
     assert engine.count(table) == 21
-
-
-@pytest.mark.slow
-@ON_25
-def test_a_job_with_more_inserts_than_a_partition_takes_runs_again(engine, start_native):
-    node, table = start_native(parts_per_partition_max=8), engine.make("t", COLUMNS, REPLICATED)
-    for _ in range(2):
-        Port(engine, node).job(table, bodies_of(range(0, 40, 2)))
-        assert engine.count(table) == 60

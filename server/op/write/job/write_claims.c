@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "op/txn/txn_claims.h"
 #include "proto/member.h"
-#include "sql/setting.h"
 #include "sql/table_engine.h"
 
 #include <assert.h>
@@ -16,8 +15,6 @@
 #include <string.h>
 
 constexpr size_t NAME_DIGITS = 15; /* of a digest, which fit a JSON integer */
-
-constexpr uint64_t USUAL_WINDOW = 1000; /* the smallest default of a replicated table, in blocks */
 
 /* Any fixed key: equal fingerprints alone never make us drop rows of another transaction. */
 #define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
@@ -51,6 +48,11 @@ static bool any_may_deduplicate(const struct coord_write *write, bool views_too)
         if (may_deduplicate(write, &write->graph->tables[i]))
             return true;
     return false;
+}
+
+bool write_claims_apply(const struct coord_write *write, enum dedup_scope scope)
+{
+    return scope != DEDUP_NOWHERE && any_may_deduplicate(write, scope == DEDUP_VIEWS_TOO);
 }
 
 bool write_claims_are_needed(const struct coord_write *write)
@@ -91,26 +93,19 @@ static enum scratch_use choose_use(const struct coord_write *write)
     return table->n_disks ? SCRATCH_PLAIN : SCRATCH_PARTS;
 }
 
-void write_claims_take_scope(struct coord_write *write, enum dedup_scope scope,
-                             enum dedup_queue queue)
+static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
+                        enum dedup_queue queue)
 {
+    struct coord_write *write = arg;
     struct write_repeat *repeat = &write->repeat;
     bool views_too = scope == DEDUP_VIEWS_TOO;
-    if (scope != DEDUP_NOWHERE && any_may_deduplicate(write, views_too)) {
+    if (code == 0 && write_claims_apply(write, scope)) {
         repeat->scope = scope;
         repeat->queue = queue;
         repeat->use = choose_use(write);
         if (write->forward && write->graph->tables[0].route)
             forward_want_claims(write->forward, repeat->token, views_too);
     }
-}
-
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
-                        enum dedup_queue queue)
-{
-    struct coord_write *write = arg;
-    if (code == 0)
-        write_claims_take_scope(write, scope, queue);
     op_next_or_end(&write->op, code, error);
 }
 
@@ -158,53 +153,9 @@ static bool hides_rows(const struct coord_write *write)
             strstr(table->schema, "\"EPHEMERAL"));
 }
 
-/* False for a list such as (* EXCEPT x), by which equal bytes may fill other columns. */
-static bool has_plain_columns(const struct coord_write *write)
-{
-    char **listed;
-    size_t n;
-    bool has = insert_head_columns(write->query, strlen(write->query), &write->head, &listed, &n);
-    mem_free_texts(listed, n);
-    return has;
-}
-
-/* A batch is one block in the window, so it must not matter how soon the table forgets. And a server that
- * hashes the rows would let us find a direct INSERT by its ids, which a body lacks. */
-bool write_claims_body(const struct coord_write *write)
-{
-    const struct txn *txn = write->op.txn;
-    const struct ch_table *table = &write->graph->tables[0];
-    bool is_sql = txn->joining.is_on || chxa_has_prefix(txn_xid(txn), SQL_XID_PREFIX) ||
-                  chxa_has_prefix(txn_xid(txn), INSERT_XID_PREFIX);
-    if (!is_sql || !table->replicated || write->share.hop || write->repeat.token ||
-        write->repeat.has_write_id || write->head.reads || !write_may_repeat(write))
-        return false;
-    uint64_t window = USUAL_WINDOW;
-    table_engine_number(table->engine_plain, "replicated_deduplication_window", &window);
-    return window >= USUAL_WINDOW && may_deduplicate(write, table) && !hides_rows(write) &&
-           coord_write_needs_body(write) && has_plain_columns(write) &&
-           !(write->op.coord->caps.hashes_rows && write_claims_are_needed(write));
-}
-
-void write_repeat_put_blocks(struct coord_write *write, const void *rows, size_t len)
-{
-    struct write_repeat *repeat = &write->repeat;
-    if (*repeat->bytes_digest == '\0' && write_claims_body(write))
-        hash_of(rows, len, repeat->bytes_digest);
-}
-
 void write_repeat_put(struct coord_write *write, const void *data, size_t len)
 {
     struct write_repeat *repeat = &write->repeat;
-    if (write->graph && write->write.body_bytes == 0 && repeat->bytes == nullptr &&
-        !write->own.filler && !write->inbox && write_claims_body(write))
-        repeat->bytes = hash_new();
-    if (write->write.body_bytes + len > write->op.coord->config->batch_body_bytes_max) {
-        hash_free(repeat->bytes);
-        repeat->bytes = nullptr;
-    }
-    if (repeat->bytes)
-        hash_update(repeat->bytes, data, len);
     if (write->graph && write->write.body_bytes == 0 && repeat->body == nullptr &&
         write_may_repeat(write) && (repeat->token || hides_rows(write)))
         repeat->body = hash_new_fingerprint(SENT_KEY);
@@ -285,7 +236,6 @@ void write_repeat_clear(struct write_repeat *repeat)
     free(repeat->blocks);
     free(repeat->token);
     hash_free(repeat->body);
-    hash_free(repeat->bytes);
     claims_clear(&repeat->claims);
 }
 
@@ -401,74 +351,6 @@ static void claim_blocks(struct coord_write *write, size_t at, struct claim clai
             claims_add(&repeat->claims, &claim);
         }
     }
-}
-
-static uint64_t name_setting(const char *name, const char *value)
-{
-    bool is_harmless = setting_is_about_resources(name) || chxa_has_prefix(name, "send_") ||
-                       chxa_has_prefix(name, "http_");
-    return is_harmless ? 0 : (uint64_t)name_block(name_text(name), 0, setting_normal(value));
-}
-
-/* Returns a number for the settings and defaults, which may make other rows of the same bytes. */
-static uint64_t name_reading(const struct coord_write *write)
-{
-    uint64_t sum = 0;
-    for (size_t i = 0; i < write->settings.n; i++)
-        sum += name_setting(write->settings.items[i].name, write->settings.items[i].value);
-    for (size_t i = 0; i < write->head.n_settings; i++)
-        sum += name_setting(write->head.settings[i].name, write->head.settings[i].value);
-    structure_foreach (write->graph->tables[0].structure, column)
-        sum += (uint64_t)name_block(name_text(column->name), 0, column->rule);
-    return sum;
-}
-
-/* Hashes the bytes with their format, the columns that they are for, and those of the table. */
-static void digest_body(const struct coord_write *write, char ret_digest[static HASH_HEX_BYTES + 1])
-{
-    const struct insert_head *head = &write->head;
-    struct hash *hash = hash_new();
-    hash_text(hash, write->repeat.bytes_digest);
-    hash_text(hash, write->own.filler ? "Native" : head->format ? head->format : "Values");
-    char **listed;
-    size_t n;
-    insert_head_columns(write->query, strlen(write->query), head, &listed, &n);
-    for (size_t i = 0; i < n; i++)
-        hash_text(hash, listed[i]);
-    mem_free_texts(listed, n);
-    structure_foreach (write->graph->tables[0].structure, column) {
-        if (chxa_has_prefix(column->rule, "ALIAS"))
-            continue;
-        hash_text(hash, column->name);
-        hash_text(hash, column->type);
-    }
-    hash_final(hash, ret_digest);
-}
-
-bool write_claims_add_body(struct coord_write *write, bool is_joined)
-{
-    struct write_repeat *repeat = &write->repeat;
-    const struct ch_table *table = &write->graph->tables[0];
-    if (repeat->bytes)
-        hash_final(repeat->bytes, repeat->bytes_digest);
-    repeat->bytes = nullptr;
-    if (*repeat->bytes_digest == '\0')
-        return false;
-    char digest[HASH_HEX_BYTES + 1], proof[HEX_BYTES];
-    digest_body(write, digest);
-    claims_add(&repeat->claims,
-               &(struct claim){.name = name_block(name_table(write, 0), 2, digest),
-                               .database = table->database,
-                               .table = table->table,
-                               .write_id = write->write_id,
-                               .n_blocks = 1,
-                               .id = digest + HASH_HEX_BYTES - CHXA_IDENTITY_DIGITS,
-                               .proof = hex(name_reading(write), proof),
-                               .is_sure = repeat->queue != DEDUP_BY_FLUSH,
-                               .views_too = repeat->scope == DEDUP_VIEWS_TOO,
-                               .is_body = true,
-                               .is_joined = is_joined});
-    return true;
 }
 
 /* A Distributed table may get other tables behind it, and keep its name. */
@@ -621,10 +503,8 @@ void write_claims_make(struct coord_write *write)
             repeat->witness = i;
         if (filled.entry->rows && may_deduplicate(write, filled.table))
             claim_rows(write, i, claim);
-        if (i == 0 && repeat->claims.n) {
-            write_claims_add_body(write, false);
+        if (i == 0 && repeat->claims.n)
             return;
-        }
         is_sure &= filled.entry->rows == 0;
     }
 }

@@ -9,8 +9,6 @@
  *   a token                      the token and each part's partition. The scratch table's id tells
  *                                blocks apart that have both in common
  *
- * A small INSERT that could join a batch unasked (write_join.c) claims its body too, after its blocks.
- *
  * If only the tables of views deduplicate, they know the blocks of the INSERT's own table. For a Null
  * table, a MergeTree is the substitute. A Distributed table has the claims that its shards answer with.
  *
@@ -26,6 +24,8 @@
 
 /* True if the write's claims go into the store, so that later transactions are compared with it. */
 bool write_claims_are_needed(const struct coord_write *write);
+/* True if one of its tables would drop a repeat, in the scope that dedup_find_scope has found. */
+bool write_claims_apply(const struct coord_write *write, enum dedup_scope scope);
 
 /* Returns the use of the write's inbox. A plain one keeps ids only if the later ids may include a default, such as
  * now(), that those of a direct INSERT would not: the inbox adds columns, or each shard may run the query. */
@@ -37,14 +37,6 @@ void write_claims_ask_ids(const struct coord_write *write, const struct scratch 
  * substitute. Worker thread. */
 int write_claims_note(struct coord_write *write, const struct part_entry *found,
                       const struct chxa_part *part, struct error *error);
-
-/* Sets the write's scope, as dedup_find_scope has found it. */
-void write_claims_take_scope(struct coord_write *write, enum dedup_scope scope,
-                             enum dedup_queue queue);
-/* Adds the claim of its body, which must have ended. False: that cannot stand for the rows. */
-bool write_claims_add_body(struct coord_write *write, bool is_joined);
-/* True if an earlier or a running write of its transaction has one of its claims' names. */
-bool write_repeat_is_known(struct coord_write *write);
 
 /* Fills repeat.claims, once the write is staged. It gets none if no table would know its rows. */
 void write_claims_make(struct coord_write *write);

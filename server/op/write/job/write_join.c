@@ -6,11 +6,8 @@
  * The first INSERTs into each table run alone. Before a later one joins, the record gets `batch`, so a
  * crash from then on finds an ordinary transaction with that option.
  *
- * If its table deduplicates, an INSERT joins with the claim of its body (op/txn/claim.h). A batch cannot
- * give up some of its rows, so an INSERT runs alone if
- *   - its transaction or the store has that claim already;
- *   - the store has a claim of the first INSERTs. The job is then a rerun, perhaps in other bytes.
- * The usual steps judge it then. So this file never drops a row.
+ * An INSERT that a table could drop as a repeat never joins. ClickHouse knows a repeat by its blocks, also in
+ * another format or row order, and a batch has no block for each INSERT.
  *
  * Threads: the loop's.
  */
@@ -54,17 +51,12 @@ void write_join_count(struct coord_write *write)
     if (!is_sessions_insert(write))
         return;
     write->op.txn->joining.n_inserts++;
-    if (write->target) {
+    if (write->target)
         write->target->joining.n_inserts++;
-        write->target->joining.n_joined += write->batched;
-    }
 }
 
 static void run_alone(struct coord_write *write, const char *reason)
 {
-    claims_clear(&write->repeat.claims);
-    write->repeat.scope = DEDUP_NOWHERE; /* until the step "scope" */
-    write->repeat.use = SCRATCH_PLAIN;
     write_keep_apart(write, mem_strdup(reason));
     write_batch_or_not(write);
 }
@@ -105,19 +97,13 @@ void write_quota(struct op *op)
 /* ---- repeats ---- */
 
 static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
-                        enum dedup_queue queue)
+                        enum dedup_queue)
 {
     struct coord_write *write = arg;
-    if (code) {
-        op_next_or_end(&write->op, code, error);
-        return;
-    }
-    write_claims_take_scope(write, scope, queue);
-    if (write->repeat.scope == DEDUP_NOWHERE ||
-        (queue == DEDUP_UNQUEUED && write_claims_add_body(write, true)))
-        op_next(&write->op);
-    else
+    if (code == 0 && write_claims_apply(write, scope))
         run_alone(write, "a table deduplicates, and a batch could hide a repeat from it");
+    else
+        op_next_or_end(&write->op, code, error);
 }
 
 void write_join_scope(struct op *op)
@@ -161,70 +147,11 @@ void write_note_joining(struct op *op)
     }
 }
 
-/* ---- join ---- */
-
-static void join_unless_known(struct coord_write *write)
-{
-    struct write_repeat *repeat = &write->repeat;
-    if (write_gave_up(write))
-        return;
-    if (repeat->claims.n && (write->join.is_taken || write->target->joining.is_repeated ||
-                             write_repeat_is_known(write))) {
-        run_alone(write, "it may repeat an earlier INSERT");
-        return;
-    }
-    repeat->is_first = repeat->claims.n != 0;
-    write->item.claim = repeat->claims.n ? repeat->claims.items : nullptr;
-    write->item.number = write->op.txn->joining.n_inserts + 1;
-    write_batch_or_not(write);
-}
-
-static void body_claim_read(void *arg, const struct store_result *result)
-{
-    struct coord_write *write = arg;
-    write->join.is_taken |= result->code != CHXA_E_TXN_NOT_FOUND;
-    if (--write->join.n_reads == 0)
-        join_unless_known(write);
-}
-
-static void first_claim_read(void *arg, const struct store_result *result)
-{
-    struct coord_write *write = arg;
-    write->target->joining.is_repeated |= result->code != CHXA_E_TXN_NOT_FOUND;
-    body_claim_read(write, result);
-}
-
-static void read_claim(struct coord_write *write, const struct claim *claim, store_result_cb *done)
-{
-    char xid[CLAIM_XID_BYTES];
-    write->join.n_reads++;
-    store_get(write->op.coord->store, claim_xid(claim, xid), done, write);
-}
-
-/* Reads one claim of each of the table's first INSERTs. */
-static void read_first_claims(struct coord_write *write)
-{
-    const struct chxa_record *record = &write->op.txn->record;
-    for (size_t i = 0; i < record->n_writes && write->join.n_reads < INSERTS_ALONE; i++) {
-        struct claims claims = {};
-        if (target_equal(&record->writes[i].target, &write->write.target))
-            claims_of_entry(&record->writes[i], &claims);
-        if (claims.n)
-            read_claim(write, claims.items, first_claim_read);
-        claims_clear(&claims);
-    }
-}
-
 void write_join(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    struct target_joining *joining = &write->target->joining;
-    if (write->repeat.claims.n == 0 || joining->is_repeated || !write_claims_are_needed(write)) {
-        join_unless_known(write);
+    if (write_gave_up(write))
         return;
-    }
-    if (!joining->is_probed)
-        read_first_claims(write);
-    joining->is_probed = true;
-    read_claim(write, write->repeat.claims.items, body_claim_read);
+    write->item.number = op->txn->joining.n_inserts + 1;
+    write_batch_or_not(write);
 }

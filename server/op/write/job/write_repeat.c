@@ -55,13 +55,13 @@ static struct claims compared(struct write_repeat *repeat)
     return repeat->token ? (struct claims){.items = &repeat->key, .n = 1} : repeat->claims;
 }
 
-/* end: the transaction's entries up to and with this write's. n_joined: likewise, as in struct target_joining. */
-static void remember(struct txn *txn, const struct claims *claims, size_t end, uint64_t n_joined)
+/* end: the transaction's entries up to and with this write's. */
+static void remember(struct txn *txn, const struct claims *claims, size_t end)
 {
     char text[KEY_BYTES];
     for (size_t i = 0; i < claims->n; i++) {
-        json_t *meta = json_pack("{s:I, s:I, s:I}", "end", (json_int_t)end, "n_joined",
-                                 (json_int_t)n_joined, "of", (json_int_t)txn->record.created_ms);
+        json_t *meta = json_pack("{s:I, s:I}", "end", (json_int_t)end, "of",
+                                 (json_int_t)txn->record.created_ms);
         claim_put_meta(&claims->items[i], meta);
         json_object_set_new(txn->write->keys, key_text(claims->items[i].name, text), meta);
     }
@@ -81,7 +81,7 @@ static void recall_entry(struct txn *txn, size_t at)
         claims_add(&claims, &key);
     else if (!member_true(stored, "has_write_id"))
         claims_of_entry(entry, &claims);
-    remember(txn, &claims, at, 0);
+    remember(txn, &claims, at);
     claims_clear(&claims);
     json_decref(stored);
 }
@@ -148,11 +148,6 @@ static bool has_twin(struct coord_write *write)
     return false;
 }
 
-bool write_repeat_is_known(struct coord_write *write)
-{
-    return find_earlier(write).last || has_twin(write);
-}
-
 bool write_repeat_bars_batch(struct coord_write *write)
 {
     struct write_repeat *repeat = &write->repeat;
@@ -168,8 +163,7 @@ void write_repeat_remember(struct coord_write *write)
 {
     const struct claims claims = compared(&write->repeat);
     if (write->repeat.is_first)
-        remember(write->op.txn, &claims, write->op.txn->record.n_writes,
-                 write->target->joining.n_joined);
+        remember(write->op.txn, &claims, write->op.txn->record.n_writes);
 }
 
 /* ---- the step "repeat" ---- */
@@ -180,19 +174,16 @@ static void fail(struct coord_write *write, struct error *error)
     write_unstage(write);
 }
 
-/* Counts the blocks that the table has got after that write, at least. We cannot see those of shards. */
-static uint64_t count_blocks_since(const struct coord_write *write, const json_t *earlier,
-                                   const struct ch_table *witness)
+/* Counts the parts that the table has got after that write. We cannot see those of shards. */
+static size_t count_parts_since(const struct txn *txn, const json_t *earlier,
+                                const struct ch_table *witness)
 {
-    const struct txn *txn = write->op.txn;
-    uint64_t n_joined =
-        write->target->joining.n_joined - (uint64_t)member_number(earlier, "n_joined");
     const struct chxa_target table = {.database = witness->database, .table = witness->table};
     size_t n = 0;
     for (size_t i = (size_t)member_number(earlier, "end"); i < txn->record.n_writes; i++)
         if (target_equal(&txn->record.writes[i].target, &table))
             n += txn->record.writes[i].n_parts;
-    return n < n_joined || claim_of_meta(earlier).is_joined ? n_joined : n;
+    return n;
 }
 
 /* True unless the write may remove rows that the earlier one does not. The statement's hash covers that. */
@@ -216,7 +207,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     /* This server's table stands for those of all shards, unless they have answered with claims. */
     bool is_seen = window->engine && (window->blocks || !witness->route ||
                                       (repeat->witness && !table_window_passes_on(window)));
-    if (is_seen && count_blocks_since(write, earlier.last, witness) >= window->blocks) {
+    if (is_seen && count_parts_since(write->op.txn, earlier.last, witness) >= window->blocks) {
         repeat->is_first = true;
         op_next(&write->op);
     } else if (earlier.is_same && (is_seen || repeat->witness == 0) &&
@@ -235,13 +226,12 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     }
 }
 
-void write_repeat_store(struct coord_write *write, const struct claims *claims)
+/* Gives the write's entry its claims. A share's are its root's. */
+static void store_claims(struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
-    if (claims->n == 0)
-        return;
     json_t *stored =
-        mem_made(json_pack("{s:i, s:o}", "format", 2, "claims", claims_encode(claims)));
+        mem_made(json_pack("{s:i, s:o}", "format", 2, "claims", claims_encode(&repeat->claims)));
     if (repeat->has_write_id)
         json_object_set_new(stored, "has_write_id", json_true());
     else if (repeat->token)
@@ -266,7 +256,7 @@ void write_repeat(struct op *op)
         is_sure |= first[i].is_sure;
     if (repeat->token)
         repeat->key = claim_of_key(write_claims_token_key(write), write->write_id, is_sure);
-    write_repeat_store(write, &repeat->claims);
+    store_claims(write);
     if (repeat->has_write_id) {
         op_next(op);
     } else if (has_twin(write)) {
