@@ -153,7 +153,11 @@ def test_a_view_overrides_the_threads_that_a_request_asks_for(shards):
 
 @pytest.mark.usefixtures("only_26")
 def test_a_query_whose_user_may_not_have_one_thread(shards):
-    add_view(shards)
+    """With a view behind a view, chxad inserts the query's rows a second time."""
+    for source, target in ("t_local", "a"), ("a", "b"):
+        source, view, target = map(shards.table, (source, f"to_{target}", target))
+        shards.servers[0].query(f"CREATE TABLE {target} (k UInt64) ENGINE = MergeTree ORDER BY k")
+        shards.servers[0].query(f"CREATE MATERIALIZED VIEW {view} TO {target} AS SELECT k FROM {source}")
     table, session = shards.table("t_local"), Session(shards.nodes[0], user="many").begin()
     session.fails(f"INSERT INTO {table} SELECT number, 1 FROM numbers(2200000)", ONE, number=REFUSED)
     session.run("ROLLBACK")
