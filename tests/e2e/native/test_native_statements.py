@@ -36,7 +36,8 @@ def test_statements_for_each_insert(engine, start_native):
         return statistics.median(costs)
 
     assert cost(http, "BEGIN", f"INSERT INTO {plain} SELECT 1") == 1
-    assert cost(native, "BEGIN", f"INSERT INTO {plain} VALUES", [(1,)]) == 1
-    assert cost(native, "BEGIN", f"INSERT INTO {viewed} VALUES", [(1,)]) == 3  # the policies, the inbox, the view
+    alone = "BEGIN SETTINGS chxa_batch = 0"
+    assert cost(native, alone, f"INSERT INTO {plain} VALUES", [(1,)]) == 1
+    assert cost(native, alone, f"INSERT INTO {viewed} VALUES", [(1,)]) == 3  # the policies, the inbox, the view
     assert cost(native, "BEGIN TRANSACTION SETTINGS chxa_batch = 1", f"INSERT INTO {plain} VALUES", [(1,)]) == 0
     assert (engine.count(plain), engine.count(seen)) == (3 * INSERTS, INSERTS)

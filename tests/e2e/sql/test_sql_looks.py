@@ -34,11 +34,11 @@ def test_a_bound_session(engine, start_node, table):
         session.run(*script)
         return [now - then for now, then in zip(statements(node), before, strict=True)]
 
-    ten = [insert(table, 1)] * 10
-    session.run(ten[0], "COMMIT", "BEGIN")
+    ten, alone = [insert(table, 1)] * 10, "BEGIN SETTINGS chxa_batch = 0"
+    session.run(ten[0], "COMMIT", alone)
     assert cost(*ten) == [13, 3]  # two looks, and the check of the table that each transaction makes
     assert cost("SELECT 1", f"DESCRIBE {table}", *ten) == [10, 0]
-    session.run("COMMIT", "BEGIN")
+    session.run("COMMIT", alone)
     assert cost(ten[0]) == [3, 2]
     session.run(f"USE {engine.database}", *[insert("t", 2)] * 2)
     assert cost(*[insert("t", 2)] * 9) == [9, 0]
