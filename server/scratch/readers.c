@@ -42,8 +42,9 @@ struct readers {
     char *inboxes;       /* and those of its users' databases */
     char *account;
     bool lacks_wildcards;
-    json_t *grants;     /* the rows of GRANTS_QUERY */
-    json_t *holders[2]; /* for OF_USER and OF_ROLE: those rows, by name */
+    unsigned rule_changes; /* of the caps, when the survey began */
+    json_t *grants;        /* the rows of GRANTS_QUERY */
+    json_t *holders[2];    /* for OF_USER and OF_ROLE: those rows, by name */
     json_t *rules;
     struct policy_files files;
     json_t *limited;  /* see readers_limited */
@@ -291,6 +292,11 @@ static void judge_user(struct readers *readers, const char *user)
     json_decref(open);
     json_decref(holders);
     json_decref(roles);
+}
+
+bool readers_are_current(const struct readers *readers, const struct ch_caps *caps)
+{
+    return readers && readers->rule_changes == caps->rule_changes;
 }
 
 json_t *readers_limited(const struct readers *readers)
@@ -654,6 +660,7 @@ void readers_load(struct ch_client *client, const struct ch_caps *caps, const ch
                                 .mirrors = mem_printf("%s_s_", database),
                                 .inboxes = inbox_database(database, ""),
                                 .lacks_wildcards = ch_version_compare(caps->version, "24.10") < 0,
+                                .rule_changes = caps->rule_changes,
                                 .account = mem_strdup(ch_client_user(client)),
                                 .holders = {mem_made(json_object()), mem_made(json_object())},
                                 .rules = mem_made(json_array()),

@@ -27,6 +27,9 @@ void readers_load(struct ch_client *client, const struct ch_caps *caps, const ch
                   bool is_private, readers_cb *done, void *arg);
 void readers_free(struct readers *readers); /* NULL is fine */
 
+/* True if no change of the rules was noticed since the survey began. False for NULL. */
+bool readers_are_current(const struct readers *readers, const struct ch_caps *caps);
+
 /* Returns {user: what limits them}. */
 json_t *readers_limited(const struct readers *readers);
 

@@ -51,6 +51,7 @@ struct ch_caps {
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
     bool sees_all_tables;   /* the last answer to account_grants_ask was a yes */
     uint64_t sight_ms;      /* when account_grants_ask found that out; monotonic */
+    unsigned rule_changes;  /* rises when users, grants or policies may have changed */
     bool hides_policies;    /* without GRANT_POLICIES, system.row_policies is silently empty */
     bool lacks_check_grant; /* the server is known to be older than 24.11 */
     bool checks_references; /* a table that a view names cannot be dropped */

@@ -92,6 +92,7 @@ static void sweep(uv_timer_t *timer)
     resign_sweep(coord);
     if (coord->stopping)
         return;
+    rule_changes_sweep(coord, now_ms);
     write_sweep(coord, now_ms);
     previews_sweep(coord);
     audits_sweep(coord);

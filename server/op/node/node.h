@@ -26,6 +26,13 @@ void coord_wake_all(struct coord *coord);
  * second. passed_ms: since the last call. */
 void health_sweep(struct coord *coord, uint64_t now_ms, uint64_t passed_ms);
 
+/* ---- rule_changes.c ---- */
+
+/* Starts to watch ClickHouse's files of users. Call it after each probe. */
+void rule_changes_watch(struct coord *coord);
+/* Call it four times a second. */
+void rule_changes_sweep(struct coord *coord, uint64_t now_ms);
+
 /* ---- resign.c ---- */
 
 /* Notes whether recovery waits for ClickHouse or a disk. If it does not, it needs the store, so a

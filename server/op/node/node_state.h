@@ -22,6 +22,8 @@ struct early_removal_state {
     uint64_t age_ms; /* of the store, when the last complete pass began; 0: there was none */
 };
 
+constexpr size_t RULE_FOLDERS = 2;
+
 struct coord_node {
     struct store_budget budget;
     struct early_removal_state early;
@@ -43,6 +45,9 @@ struct coord_node {
     uint64_t silent_ms;    /* for how long a check has waited while that number stood still */
     uint64_t silenced_ms;  /* when coord->silence last changed */
     char *clickhouse_down; /* the message after clickhouse_down_ms without an answer; or NULL */
+    /* See rule_changes.c. */
+    uv_fs_event_t rule_watches[RULE_FOLDERS];
+    uint64_t rules_obeyed_ms; /* monotonic: when the last change counts again; or 0 */
     /* Monotonic: since when recovery waits for ClickHouse or a disk; or 0. See resign.c. */
     uint64_t waiting_since_ms;
     enum { RESIGN_NONE, RESIGN_LISTS, RESIGN_NEEDLESS, RESIGN_DONE } resignation;

@@ -219,9 +219,11 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
     if (waits(op, code, error))
         return;
     struct coord *coord = op->coord;
+    caps->rule_changes = coord->caps.rule_changes + 1;
     coord->caps = *caps;
     *caps = (struct ch_caps){0};
     roots_add(coord, coord->caps.roots[0]);
+    rule_changes_watch(coord);
     coord_set_not_ready(coord, "recovering");
     coord->node->seen_ms = clock_monotonic_ms();
     peers_probed(coord->peers);

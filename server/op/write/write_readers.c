@@ -3,7 +3,8 @@
  * Refuses a write whose scratch tables would let somebody read too much (scratch/readers.h).
  *
  * The node keeps its last survey, and renews it by the clock, so that a steady writer sends no query
- * for it. A kept survey only lets a write pass. A refusal asks anew, so that a REVOKE helps at once.
+ * for it. A kept survey only lets a write pass, and only until the rules change (op/node/rule_changes.c).
+ * A refusal asks anew, so that a REVOKE helps at once.
  */
 #include "op/write/write_private.h"
 
@@ -28,10 +29,13 @@ static void keep(struct coord_writes *writes, struct readers *readers)
     writes->renewal_ms = writes->readers_ms + RENEWED_MS;
 }
 
-/* Returns the last survey, or NULL if that is too old. */
-static const struct readers *kept(const struct coord_writes *writes)
+/* Returns the last survey, or NULL if that may be outdated. */
+static const struct readers *kept(const struct coord *coord)
 {
-    return clock_monotonic_ms() < writes->readers_ms + KEPT_MS ? writes->readers : nullptr;
+    const struct coord_writes *writes = coord->writes;
+    bool is_young = clock_monotonic_ms() < writes->readers_ms + KEPT_MS;
+    return is_young && readers_are_current(writes->readers, &coord->caps) ? writes->readers
+                                                                          : nullptr;
 }
 
 static void survey(const struct coord *coord, readers_cb *done, void *arg)
@@ -82,7 +86,7 @@ bool write_readers_end_step(struct coord_write *write)
     const struct coord *coord = write->op.coord;
     if (coord->caps.lacks_access_control || write->replaying || !txn_has_new_rows(write->op.txn))
         return false;
-    const struct readers *readers = kept(coord->writes);
+    const struct readers *readers = kept(coord);
     char *exposed = readers ? readers_find_exposed(readers, write->graph) : nullptr;
     bool asks = readers == nullptr || exposed;
     free(exposed);
@@ -114,7 +118,7 @@ bool write_mutators_end_step(struct coord_write *write)
     const struct coord *coord = write->op.coord;
     if (coord->caps.lacks_access_control || write->caller->is_node)
         return false;
-    const struct readers *readers = kept(coord->writes);
+    const struct readers *readers = kept(coord);
     struct error error = {};
     bool asks = readers == nullptr ||
                 !json_object_get(coord->writes->inboxes, write->inbox->database) ||

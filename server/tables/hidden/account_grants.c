@@ -34,9 +34,10 @@ static const char *const system_tables[] = {
 struct question {
     struct ch_client *client;
     struct ch_caps *caps;
-    json_t *names;    /* [[database, table], …] that are yet to be tried */
-    size_t at;        /* in system_tables */
-    bool is_filtered; /* that one is, for the account */
+    unsigned rule_changes; /* of the caps, when it began */
+    json_t *names;         /* [[database, table], …] that are yet to be tried */
+    size_t at;             /* in system_tables */
+    bool is_filtered;      /* that one is, for the account */
     account_grants_cb *done;
     void *arg;
 };
@@ -69,7 +70,8 @@ static void conclude(struct question *question, bool is_yes, const struct ch_ans
     struct error *error = answer->error;
     bool is_no = answer->ch_code == CH_ACCESS_DENIED || ch_denies(answer);
     if (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
-        question->caps->sees_all_tables = is_yes;
+        question->caps->sees_all_tables =
+            is_yes && question->rule_changes == question->caps->rule_changes;
         question->caps->sight_ms = clock_monotonic_ms();
     }
     if (!is_yes && question->is_filtered) {
@@ -252,7 +254,11 @@ void account_grants_ask(struct ch_client *client, struct ch_caps *caps, account_
 {
     struct question *question = mem_alloc(sizeof *question);
     struct buf sql = {0};
-    *question = (struct question){.client = client, .caps = caps, .done = done, .arg = arg};
+    *question = (struct question){.client = client,
+                                  .caps = caps,
+                                  .rule_changes = caps->rule_changes,
+                                  .done = done,
+                                  .arg = arg};
     if (caps->lacks_check_grant) {
         buf_puts(&sql, "SELECT role_name FROM system.enabled_roles");
         ask(question, &sql, CH_ROWS("t"), roles_listed);

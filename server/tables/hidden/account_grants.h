@@ -5,7 +5,7 @@
  * Without GRANT_SEE, system.tables silently leaves out tables and views. From 26.12 on,
  * system.row_policies does the same without GRANT_POLICIES. Their empty answers then prove nothing,
  * so writes and prepares demand these grants. They take a yes from the caps, which health.c renews
- * every access_cache_ms. After any other answer, each of them asks again.
+ * every access_cache_ms. After any other answer, or a change of the rules, each of them asks again.
  *
  * A row policy on a system table empties answers just as silently. So one that applies to the account
  * counts as a missing grant.

@@ -382,7 +382,7 @@ def test_without_the_files_of_users_a_wildcard_is_assumed_or_asked_for(serve, st
 
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
-def test_the_clock_looks_for_new_readers_and_no_write_does(serve, start_node):
+def test_a_new_reader_is_noticed_at_once_and_no_steady_write_asks(serve, start_node):
     engine = serve("clock", ANN + BOSS)
     table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")
     recorder = Recorder(engine.server.http_port)
@@ -395,14 +395,17 @@ def test_the_clock_looks_for_new_readers_and_no_write_does(serve, start_node):
         return sum(b"is_partial_revoke" in request for request in recorder.requests)
 
     write().ok()
-    for n in 2, 3:
+    node.idle(1)  # the node's own policies have changed the rules
+    write().ok()
+    first = surveys()
+    for n in first + 1, first + 2:
         node.idle(50)
         until(lambda n=n: surveys() == n, node.log_tail)
         write().ok()
         assert surveys() == n
+    node.stop_clock()
     for statement in "CREATE USER new", "GRANT SELECT ON chxa.* TO new":
         assert attempt(engine, "boss", statement) == ""
-    node.idle(61)
     refused(write(), "ACCESS_DENIED", "REVOKE")
     node.stop()
     recorder.close()

@@ -40,6 +40,16 @@ class Shop:
         self.client = Client(self.shards.nodes[0].url, headers={"X-ClickHouse-User": user})
         return self.client
 
+    def start_unwatched(self) -> Client:
+        """The nodes keep a yes for an hour, as they would where ZooKeeper has the users."""
+        folders = [server.folder / "data/access" for server in self.shards.servers]
+        moved = [folder.rename(folder.with_name("away")) for folder in folders]
+        try:
+            return self.start("node", access_cache_ms=3_600_000)
+        finally:
+            for folder in moved:
+                folder.rename(folder.with_name("access"))
+
     def run(self, *statements: str, place: int = 0) -> str:
         server, database = self.shards.servers[place], self.shards.database
         return [server.query(one.replace("{db}", database), settings={"user": "boss"}) for one in statements][-1]
@@ -98,6 +108,14 @@ def test_no_write_without_the_grant(shop):
         until(lambda: shop.write(f"blind{number}", 2).code == "ACCESS_DENIED")
         shop.run(advice(shop.write(f"blind{number}", 2)))
         shop.write(f"blind{number}", 2).ok()
+
+
+@pytest.mark.versions
+def test_a_revoke_ends_the_cached_yes(shop):
+    client = shop.start(access_cache_ms=3_600_000)
+    shop.write("open", 1).ok()
+    shop.run(BLIND)
+    assert advice(shop.write("blind", 2)) == advice(client.prepare("open")) == SEE
 
 
 @pytest.mark.versions
@@ -176,7 +194,7 @@ def test_a_system_table_that_the_account_may_not_read(shop):
 @pytest.mark.versions
 def test_a_removal_takes_no_cached_yes(shop):
     """Nor do ClickHouse's files show the other source, because its database is on another disk."""
-    client = shop.start("node", access_cache_ms=3_600_000)
+    client = shop.start_unwatched()
     disk = f"SETTINGS disk = disk(type = local, path = '{shop.shards.servers[0].folder}/marts/')"
     shop.add_source(settings=disk if versions.numbers(VERSION) >= (25, 8) else "")
     shop.run(BLIND)
@@ -188,7 +206,7 @@ def test_a_removal_takes_no_cached_yes(shop):
 
 
 def test_a_replica_without_the_grant(shop):
-    client = shop.start("node", access_cache_ms=3_600_000)
+    client = shop.start_unwatched()
     shop.add_source(place=1)
     shop.run(BLIND, place=1)
     shop.write("job", 1, **OVERWRITE).ok()
