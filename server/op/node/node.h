@@ -28,7 +28,7 @@ void health_sweep(struct coord *coord, uint64_t now_ms, uint64_t passed_ms);
 
 /* ---- rule_changes.c ---- */
 
-/* Starts to watch ClickHouse's files of users. Call it after each probe. */
+/* Starts to watch ClickHouse's files of users, unless it does. The caps must be known. */
 void rule_changes_watch(struct coord *coord);
 /* Call it four times a second. */
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms);

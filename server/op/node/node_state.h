@@ -22,11 +22,19 @@ struct early_removal_state {
     uint64_t age_ms; /* of the store, when the last complete pass began; 0: there was none */
 };
 
+/* See rule_changes.c. */
 constexpr size_t RULE_FOLDERS = 2;
+struct rule_watch {
+    uv_fs_event_t folders[RULE_FOLDERS];
+    json_t *own_files;  /* a set: those with chxad's policies; NULL until the watch starts */
+    uint64_t obeyed_ms; /* monotonic: when the last change counts again; or 0 */
+    bool has_failed;    /* so each sweep counts as a change */
+};
 
 struct coord_node {
     struct store_budget budget;
     struct early_removal_state early;
+    struct rule_watch rules;
     uint64_t setbacks;         /* store_setbacks, as recovery last saw it */
     uint64_t losses;           /* store_losses, likewise */
     uv_timer_t sweep_timer;    /* time-outs of batches and of Initialized transactions */
@@ -45,9 +53,6 @@ struct coord_node {
     uint64_t silent_ms;    /* for how long a check has waited while that number stood still */
     uint64_t silenced_ms;  /* when coord->silence last changed */
     char *clickhouse_down; /* the message after clickhouse_down_ms without an answer; or NULL */
-    /* See rule_changes.c. */
-    uv_fs_event_t rule_watches[RULE_FOLDERS];
-    uint64_t rules_obeyed_ms; /* monotonic: when the last change counts again; or 0 */
     /* Monotonic: since when recovery waits for ClickHouse or a disk; or 0. See resign.c. */
     uint64_t waiting_since_ms;
     enum { RESIGN_NONE, RESIGN_LISTS, RESIGN_NEEDLESS, RESIGN_DONE } resignation;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/node/node_state.h"
+#include "views/readers/policy_files.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -25,36 +26,57 @@ static void count_change(struct coord *coord)
     coord->caps.sees_all_tables = false;
 }
 
+/* Our own policies come and go with each mirror. Such a file is tiny and has just been written, so the
+ * loop may read it. It must: the next write may not pass before the change has counted. */
+static bool is_own_policy(struct coord *coord, const char *name)
+{
+    json_t *own = coord->node->rules.own_files;
+    switch (policy_files_judge(coord->caps.roots[0], name)) {
+    case POLICY_FILE_OWN:
+        json_object_set_new_nocheck(own, name, json_true());
+        return true;
+    case POLICY_FILE_GONE:
+        return json_object_del(own, name) == 0;
+    default:
+        return false;
+    }
+}
+
 static void file_changed(uv_fs_event_t *watch, const char *name, int, int)
 {
     struct coord *coord = watch->data;
-    if (name && fnmatch("*.sql", name, 0) != 0 && fnmatch("*.xml", name, 0) != 0)
+    if (name && fnmatch("*.xml", name, 0) != 0 &&
+        (fnmatch("*.sql", name, 0) != 0 || is_own_policy(coord, name)))
         return;
     count_change(coord);
-    coord->node->rules_obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
+    coord->node->rules.obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
 }
 
 void rule_changes_watch(struct coord *coord)
 {
-    for (size_t i = 0; i < RULE_FOLDERS && !coord->caps.lacks_access_control; i++) {
-        uv_fs_event_t *watch = &coord->node->rule_watches[i];
-        if (watch->data == nullptr)
-            uv_fs_event_init(coord->loop, watch);
-        watch->data = coord;
-        uv_fs_event_stop(watch); /* the folder may have been replaced */
+    struct rule_watch *rules = &coord->node->rules;
+    if (rules->own_files || coord->caps.lacks_access_control)
+        return;
+    rules->own_files = mem_made(json_object());
+    for (size_t i = 0; i < RULE_FOLDERS; i++) {
         char *path = mem_printf("%s/%s", coord->caps.roots[0], folders[i]);
-        int code = uv_fs_event_start(watch, file_changed, path, 0);
-        if (code && code != UV_ENOENT)
-            log_warn("cannot watch ClickHouse's users, so a new grant is noticed late",
+        uv_fs_event_init(coord->loop, &rules->folders[i]);
+        rules->folders[i].data = coord;
+        int code = uv_fs_event_start(&rules->folders[i], file_changed, path, 0);
+        if (code && code != UV_ENOENT) {
+            rules->has_failed = true;
+            log_warn("cannot watch ClickHouse's users, so writes check them more often",
                      "path=\"%s\" error=\"%s\"", path, uv_strerror(code));
+        }
         free(path);
     }
 }
 
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms)
 {
-    if (coord->node->rules_obeyed_ms == 0 || now_ms < coord->node->rules_obeyed_ms)
+    struct rule_watch *rules = &coord->node->rules;
+    if (!rules->has_failed && (rules->obeyed_ms == 0 || now_ms < rules->obeyed_ms))
         return;
-    coord->node->rules_obeyed_ms = 0;
+    rules->obeyed_ms = 0;
     count_change(coord);
 }

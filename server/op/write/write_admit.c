@@ -493,6 +493,7 @@ static void sight_told(void *arg, int code, struct error *error)
     struct coord_write *write = arg;
     if (write_gave_up(write))
         return;
+    write->has_asked_sight = true;
     if (code)
         op_next_or_end(&write->op, code, error);
     else
@@ -505,7 +506,8 @@ void write_access(struct op *op)
     const struct insert_head *head = &write->head;
     if (write_gave_up(write))
         return;
-    if (!op->coord->caps.sees_all_tables && !write->replaying && txn_has_new_rows(op->txn)) {
+    if (!op->coord->caps.sees_all_tables && !write->has_asked_sight && !write->replaying &&
+        txn_has_new_rows(op->txn)) {
         account_grants_ask(op->coord->client, &op->coord->caps, sight_told, write);
         return;
     }

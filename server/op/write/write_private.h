@@ -166,6 +166,8 @@ struct coord_write {
     struct write_values *values; /* guards the uploaded rows; or NULL */
     struct values_guard *unread; /* see job/unread_values.h; or NULL */
     bool is_uncombined;          /* its INSERT got WRITE_COMBINES = 0 */
+    /* Its own answers hold for it, even if the rules have changed again meanwhile. */
+    bool has_asked_sight, has_asked_readers, has_asked_mutators;
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */
     struct hash *hash;

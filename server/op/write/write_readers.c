@@ -69,6 +69,7 @@ static void readers_loaded(void *arg, int code, struct error *error, struct read
     if (write_gave_up(write))
         return;
     char *exposed = readers ? readers_find_exposed(readers, write->graph) : nullptr;
+    write->has_asked_readers = true;
     if (code)
         op_next_or_end(op, code, error);
     else if (exposed)
@@ -84,7 +85,8 @@ static void readers_loaded(void *arg, int code, struct error *error, struct read
 bool write_readers_end_step(struct coord_write *write)
 {
     const struct coord *coord = write->op.coord;
-    if (coord->caps.lacks_access_control || write->replaying || !txn_has_new_rows(write->op.txn))
+    if (coord->caps.lacks_access_control || write->has_asked_readers || write->replaying ||
+        !txn_has_new_rows(write->op.txn))
         return false;
     const struct readers *readers = kept(coord);
     char *exposed = readers ? readers_find_exposed(readers, write->graph) : nullptr;
@@ -108,6 +110,7 @@ static void mutators_loaded(void *arg, int code, struct error *error, struct rea
         op_next_or_end(&write->op, error->code, error);
         return;
     }
+    write->has_asked_mutators = true;
     json_object_set_new_nocheck(writes->inboxes, write->inbox->database, json_true());
     op_goto(&write->op, write_inbox);
 }
@@ -116,7 +119,7 @@ static void mutators_loaded(void *arg, int code, struct error *error, struct rea
 bool write_mutators_end_step(struct coord_write *write)
 {
     const struct coord *coord = write->op.coord;
-    if (coord->caps.lacks_access_control || write->caller->is_node)
+    if (coord->caps.lacks_access_control || write->has_asked_mutators || write->caller->is_node)
         return false;
     const struct readers *readers = kept(coord);
     struct error error = {};

@@ -69,9 +69,9 @@ static void conclude(struct question *question, bool is_yes, const struct ch_ans
 {
     struct error *error = answer->error;
     bool is_no = answer->ch_code == CH_ACCESS_DENIED || ch_denies(answer);
-    if (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
-        question->caps->sees_all_tables =
-            is_yes && question->rule_changes == question->caps->rule_changes;
+    bool is_current = question->rule_changes == question->caps->rule_changes;
+    if (is_current && (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED)) {
+        question->caps->sees_all_tables = is_yes;
         question->caps->sight_ms = clock_monotonic_ms();
     }
     if (!is_yes && question->is_filtered) {

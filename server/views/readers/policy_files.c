@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "proto/text.h"
+#include "views/readers/view_rules.h"
 
 #include <dirent.h>
 #include <expat.h>
@@ -207,6 +208,16 @@ void policy_files_clear(struct policy_files *files)
     free(files->grants);
     free(files->secretive);
     *files = (struct policy_files){0};
+}
+
+enum policy_file policy_files_judge(const char *server_path, const char *name)
+{
+    char *definition = read_text(server_path, "access", name);
+    if (definition == nullptr)
+        return POLICY_FILE_GONE;
+    bool is_own = chxa_has_prefix(definition, "ATTACH ROW POLICY `" OWN_POLICY_PREFIX);
+    free(definition);
+    return is_own ? POLICY_FILE_OWN : POLICY_FILE_OTHER;
 }
 
 bool policy_files_has_secret(const struct policy_files *files, const char *cluster)

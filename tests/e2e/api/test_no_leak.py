@@ -395,7 +395,7 @@ def test_a_new_reader_is_noticed_at_once_and_no_steady_write_asks(serve, start_n
         return sum(b"is_partial_revoke" in request for request in recorder.requests)
 
     write().ok()
-    node.idle(1)  # the node's own policies have changed the rules
+    node.idle(1)  # its start may have replaced the policies of an earlier node
     write().ok()
     first = surveys()
     for n in first + 1, first + 2:
@@ -404,9 +404,18 @@ def test_a_new_reader_is_noticed_at_once_and_no_steady_write_asks(serve, start_n
         write().ok()
         assert surveys() == n
     node.stop_clock()
+    engine.query(f"CREATE MATERIALIZED VIEW dbleak.v ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}")
+    write().ok()  # its mirror gets policies
+    write().ok()
+    assert surveys() == n
+
+    client = Client(node.url, headers={"X-ClickHouse-User": "ann"})
+    client.written("x", table, b"2\town\n")
+    read(node, "ann", "t").ok()
     for statement in "CREATE USER new", "GRANT SELECT ON chxa.* TO new":
         assert attempt(engine, "boss", statement) == ""
-    refused(write(), "ACCESS_DENIED", "REVOKE")
+    for reply in write(), read(node, "ann", "t"), read(node, "ann", "t"):
+        refused(reply, "ACCESS_DENIED", "REVOKE")
     node.stop()
     recorder.close()
 

@@ -26,6 +26,7 @@ def statements(node):
 def test_a_bound_session(engine, start_node, table):
     # Without the address, the node would ask for it every few seconds, in the midst of a count.
     node = start_node(engine, "sqlite", kind=Skipping, clickhouse_addresses="127.0.0.1:9000")
+    node.idle(1)  # its start may have changed ClickHouse's policies
     node.stop_clock()
     session = Session(node).begin()
 

@@ -42,9 +42,10 @@ struct preview {
     struct scratch *scratch;  /* NULL until it is made, and once it is retired */
     char *name;               /* quoted, with its database */
     enum { PREVIEW_IDLE, PREVIEW_FILLING, PREVIEW_SHOWN } state;
-    bool is_whole;        /* it has all partitions */
-    uint64_t idle_ms;     /* since when (monotonic) */
-    uint64_t surveyed_ms; /* when its readers were last checked (monotonic) */
+    bool is_whole;         /* it has all partitions */
+    uint64_t idle_ms;      /* since when (monotonic) */
+    uint64_t surveyed_ms;  /* when its readers were last checked (monotonic) */
+    unsigned rule_changes; /* of the caps, at that time */
 };
 
 struct previews {
@@ -394,7 +395,11 @@ static void readers_loaded(void *arg, int code, struct error *error, struct read
                          exposed);
     if (code == 0)
         code = readers_check_mutators(readers, lending->database, error);
-    current(lending)->surveyed_ms = clock_monotonic_ms();
+    const struct ch_caps *caps = &lending->op.coord->caps;
+    if (code == 0 && readers_are_current(readers, caps)) {
+        current(lending)->surveyed_ms = clock_monotonic_ms();
+        current(lending)->rule_changes = caps->rule_changes;
+    }
     free(exposed);
     readers_free(readers);
     op_next_or_end(&lending->op, code, error);
@@ -405,7 +410,8 @@ static void preview_readers(struct op *op)
     const struct preview *preview = current((struct lending *)op);
     const struct coord *coord = op->coord;
     if (coord->caps.lacks_access_control ||
-        (preview->scratch && clock_monotonic_ms() - preview->surveyed_ms < SURVEY_MS))
+        (preview->scratch && preview->rule_changes == coord->caps.rule_changes &&
+         clock_monotonic_ms() - preview->surveyed_ms < SURVEY_MS))
         op_next(op);
     else
         readers_load(coord->client, &coord->caps, coord->config->database,
