@@ -216,6 +216,28 @@ static bool has_policy(const struct readers *readers, const char *user, const js
     return false;
 }
 
+static bool is_filter(const json_t *setting)
+{
+    return strcmp(member_at(setting, SETTING_NAME), "additional_table_filters") == 0 &&
+           strlen(member_at(setting, SETTING_VALUE)) > strlen("{}");
+}
+
+/* Keeps only the settings that has_filter needs, because it reads them for each user. */
+static void thin_settings(json_t *rules)
+{
+    json_t *kept = mem_made(json_array()), *row = nullptr;
+    size_t i = 0;
+    bool has_any = false;
+    json_array_foreach (json_array_get(rules, RULES_SETTINGS), i, row) {
+        has_any |= is_filter(row);
+        if (is_filter(row) || *member_at(row, SETTING_INHERITS))
+            json_array_append(kept, row);
+    }
+    if (!has_any)
+        json_array_clear(kept);
+    json_array_set_new(rules, RULES_SETTINGS, kept);
+}
+
 /* True if the user, a role, or a profile at any depth has additional_table_filters for it. */
 static bool has_filter(const struct readers *readers, const char *user, const json_t *roles,
                        const char *table)
@@ -235,10 +257,8 @@ static bool has_filter(const struct readers *readers, const char *user, const js
                 continue;
             if (*member_at(row, SETTING_INHERITS))
                 json_object_set_new(profiles, member_at(row, SETTING_INHERITS), json_true());
-            has |=
-                strcmp(member_at(row, SETTING_NAME), "additional_table_filters") == 0 &&
-                strlen(member_at(row, SETTING_VALUE)) > strlen("{}") &&
-                (table == nullptr || view_filters_may_name(member_at(row, SETTING_VALUE), table));
+            has |= is_filter(row) && (table == nullptr ||
+                                      view_filters_may_name(member_at(row, SETTING_VALUE), table));
         }
     } while (json_object_size(profiles) > before);
     json_decref(profiles);
@@ -561,13 +581,25 @@ static void read_names(uv_work_t *work)
             mark_prefixes(readers, holder, rows);
 }
 
-static void judge_users(struct readers *readers)
+/* With thousands of users, this takes too long for the loop. */
+static void judge_users(uv_work_t *work)
 {
+    struct readers *readers = ((struct survey *)work->data)->readers;
+    thin_settings(readers->rules);
     const char *user = nullptr;
     const json_t *rows = nullptr;
     json_object_foreach (readers->holders[OF_USER], user, rows)
         if (!is_account(readers, user))
             judge_user(readers, user);
+}
+
+static void users_judged(uv_work_t *work, int status)
+{
+    struct error error = {};
+    if (status != 0)
+        error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
+    survey_end(work->data, &error);
+    error_clear(&error);
 }
 
 static void part_loaded(void *arg, const struct ch_answer *answer)
@@ -580,12 +612,10 @@ static void part_loaded(void *arg, const struct ch_answer *answer)
     /* A user may have only roles. */
     for (size_t i = 0; part == RULES_ROLES && i < json_array_size(answer->rows); i++)
         note_holder(survey->readers, json_array_get(answer->rows, i));
-    if (survey->at < survey->n_parts) {
+    if (survey->at < survey->n_parts)
         view_rules_ask(survey->client, parts[survey->at], part_loaded, survey);
-        return;
-    }
-    judge_users(survey->readers);
-    survey_end(survey, answer->error);
+    else
+        uv_queue_work(ch_client_loop(survey->client), &survey->work, judge_users, users_judged);
 }
 
 /* True if grants could make somebody a limited reader or a mutator, whoever has which role. */
