@@ -105,7 +105,7 @@ REFUSALS = {
 }
 
 # Types whose samples ClickHouse cannot read back from its own text formats.
-NO_TEXT = "AggregateFunction|Dynamic|Variant|Interval|Nothing"
+NO_TEXT = "AggregateFunction|Dynamic|Variant|Geometry|GEOMETRY|Interval|Nothing"
 
 # Functions that a shard only knows with a setting, which the caller then sends.
 EXPERIMENTAL = "timeSeries.*|flameGraph|sequenceNextNode"
