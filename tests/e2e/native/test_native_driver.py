@@ -171,7 +171,8 @@ def test_a_cancel_counts_until_the_rows_are_staged(engine, start_native, table, 
         engine.make("seen", "k UInt32", PLAIN),
     )
     select = f"SELECT k FROM {table} WHERE k NOT IN ({ENDLESS})"
-    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS {select}")
+    security = "DEFINER = admin SQL SECURITY DEFINER"  # or the client's own statement would run the view
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} {security} AS {select}")
     client, session = (
         Client(node.url),
         driver(port_of(node), engine, settings={"chxa_txn": "named"} if way == "named" else {}),
