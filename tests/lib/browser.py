@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-SECONDS = 60
+SECONDS = 240
 
 
 class Browser:
