@@ -244,12 +244,14 @@ class Jobs:
 
         return Job(self.plain, len(data), run, counts_client=True)
 
+    def frame(self, is_large):
+        return self.site.python_clients[self.site.clickhouse].query_df(self._select(*self._sized(is_large)))
+
     def pandas(self, is_large):
-        frame = self.site.python_clients[self.site.clickhouse].query_df(self._select(*self._sized(is_large)))
-        return self._in_python("insert_df", frame)
+        return self._in_python("insert_df", self.frame(is_large))
 
     @functools.cached_property
-    def _arrow_table(self):
+    def arrow_table(self):
         def converted(column):
             type_ = column.type
             for old, new in AS_ARROW.items():
@@ -260,10 +262,10 @@ class Jobs:
         return self.site.python_clients[self.site.clickhouse].query_arrow(select, use_strings=True).combine_chunks()
 
     def arrow(self):
-        return self._in_python("insert_arrow", self._arrow_table)
+        return self._in_python("insert_arrow", self.arrow_table)
 
     def polars(self):
-        return self._in_python("insert_df_arrow", library("polars").from_arrow(self._arrow_table))
+        return self._in_python("insert_df_arrow", library("polars").from_arrow(self.arrow_table))
 
 
 # name: (the speed to reach, what makes the job)
