@@ -67,7 +67,8 @@ static const struct ch_param fixed[] = {
     "^output_format_|_output_format$|^query_plan_|parallel_re(plicas|ading)|^ignore_drop_|"        \
     "^(filter|order|sort|default_format)$|^inject_random_order_|^rewrite_in_to_join$|"             \
     "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)|"                        \
-    "^parts_to_(delay|throw)_insert$|^force_(primary_key_reverse_order|aggregation_in_order)$"
+    "^parts_to_(delay|throw)_insert$|^force_(primary_key_reverse_order|aggregation_in_order)$|"    \
+    "^reader_executor_"
 
 /* A DateTime column without a zone keeps the one in which its table was created or loaded, and a
  * copy must have the same. A system table shows in which zone this server loads its tables, but
