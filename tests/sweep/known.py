@@ -69,6 +69,9 @@ STRICT = {
     "max_projections|replicated_fetches_min_part_level|add_minmax_index_for_numeric_columns|enable_the_endpoint_id_.*",
 }
 
+# At 1, and beside some other settings, these make a part of each row. A row's place in its part then says nothing.
+ALONE = "max_insert_block_size.*"
+
 # Here a refusal that names the entry is not enough: it must be listed below.
 NEVER_REFUSED = {"accounts", "types", "states", "formats"}
 
@@ -129,7 +132,7 @@ def has_no_effect(entry):
 
 def stands_alone(kind, entry):
     """True if a group with this entry would only be split."""
-    is_strict = re.fullmatch(STRICT.get(kind, ""), entry)
+    is_strict = re.fullmatch(STRICT.get(kind, ""), entry) or re.fullmatch(ALONE, entry)
     return is_strict or (has_no_effect(entry) if kind == "callers" else refusal(kind, entry))
 
 
