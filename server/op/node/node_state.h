@@ -26,9 +26,9 @@ struct early_removal_state {
 constexpr size_t RULE_FOLDERS = 2;
 struct rule_watch {
     uv_fs_event_t folders[RULE_FOLDERS];
+    bool is_lost[RULE_FOLDERS]; /* each sweep tries again, and counts as a change */
     json_t *own_files;  /* a set: those with chxad's policies; NULL until the watch starts */
     uint64_t obeyed_ms; /* monotonic: when the last change counts again; or 0 */
-    bool has_failed;    /* so each sweep counts as a change */
 };
 
 struct coord_node {

@@ -14,6 +14,7 @@
 
 #include <fnmatch.h>
 #include <stdlib.h>
+#include <string.h>
 
 static const char *const folders[RULE_FOLDERS] = {"access", "preprocessed_configs"};
 
@@ -45,11 +46,26 @@ static bool is_own_policy(struct coord *coord, const char *name)
 static void file_changed(uv_fs_event_t *watch, const char *name, int, int)
 {
     struct coord *coord = watch->data;
-    if (name && fnmatch("*.xml", name, 0) != 0 &&
-        (fnmatch("*.sql", name, 0) != 0 || is_own_policy(coord, name)))
+    struct rule_watch *rules = &coord->node->rules;
+    size_t i = (size_t)(watch - rules->folders);
+    if (name == nullptr || strcmp(name, folders[i]) == 0) /* a restore may have replaced it */
+        rules->is_lost[i] = true;
+    else if (fnmatch("*.xml", name, 0) != 0 &&
+             (fnmatch("*.sql", name, 0) != 0 || is_own_policy(coord, name)))
         return;
     count_change(coord);
-    coord->node->rules.obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
+    rules->obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
+}
+
+/* Returns libuv's code. */
+static int watch_anew(struct coord *coord, size_t i)
+{
+    uv_fs_event_t *watch = &coord->node->rules.folders[i];
+    char *path = mem_printf("%s/%s", coord->caps.roots[0], folders[i]);
+    uv_fs_event_stop(watch);
+    int code = uv_fs_event_start(watch, file_changed, path, 0);
+    free(path);
+    return code;
 }
 
 void rule_changes_watch(struct coord *coord)
@@ -59,24 +75,27 @@ void rule_changes_watch(struct coord *coord)
         return;
     rules->own_files = mem_made(json_object());
     for (size_t i = 0; i < RULE_FOLDERS; i++) {
-        char *path = mem_printf("%s/%s", coord->caps.roots[0], folders[i]);
         uv_fs_event_init(coord->loop, &rules->folders[i]);
         rules->folders[i].data = coord;
-        int code = uv_fs_event_start(&rules->folders[i], file_changed, path, 0);
-        if (code && code != UV_ENOENT) {
-            rules->has_failed = true;
+        int code = watch_anew(coord, i);
+        rules->is_lost[i] = code && code != UV_ENOENT;
+        if (rules->is_lost[i])
             log_warn("cannot watch ClickHouse's users, so writes check them more often",
-                     "path=\"%s\" error=\"%s\"", path, uv_strerror(code));
-        }
-        free(path);
+                     "folder=%s error=\"%s\"", folders[i], uv_strerror(code));
     }
 }
 
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms)
 {
     struct rule_watch *rules = &coord->node->rules;
-    if (!rules->has_failed && (rules->obeyed_ms == 0 || now_ms < rules->obeyed_ms))
-        return;
-    rules->obeyed_ms = 0;
-    count_change(coord);
+    for (size_t i = 0; i < RULE_FOLDERS; i++) {
+        if (!rules->is_lost[i])
+            continue;
+        rules->is_lost[i] = watch_anew(coord, i) != 0;
+        count_change(coord);
+    }
+    if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
+        rules->obeyed_ms = 0;
+        count_change(coord);
+    }
 }

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """chxad demands the grants of its account for writes and prepares, and ends its transactions without them."""
 
+import shutil
+import time
+
 import pytest
 
 import servers
@@ -111,8 +114,15 @@ def test_no_write_without_the_grant(shop):
 
 
 @pytest.mark.versions
-def test_a_revoke_ends_the_cached_yes(shop):
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_revoke_ends_the_cached_yes(shop, is_restored):
     client = shop.start(access_cache_ms=3_600_000)
+    if is_restored:
+        folder = shop.shards.servers[0].folder / "data/access"
+        old = folder.rename(folder.with_name("old"))
+        shutil.copytree(old, folder)
+        shutil.rmtree(old)
+        time.sleep(2)  # until the change has counted for the last time
     shop.write("open", 1).ok()
     shop.run(BLIND)
     assert advice(shop.write("blind", 2)) == advice(client.prepare("open")) == SEE
