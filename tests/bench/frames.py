@@ -22,8 +22,8 @@ METHODS = {"pandas": "insert_df", "Arrow": "insert_arrow", "Polars": "insert_df_
 def peak_megabytes(jobs, method, path, server):
     xid = f"load-{next(jobs.site.lab.names)}" if server is jobs.site.node else ""
     command = [sys.executable, "-B", PROGRAM, server.url, jobs.plain.name, method, path, xid]
-    folders = os.pathsep.join([str(PACKAGE), *library_folders()])
-    done = subprocess.run(command, env={**os.environ, "PYTHONPATH": folders}, capture_output=True, text=True, check=False)
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(PACKAGE), *library_folders()])}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     [(count, _)] = jobs.plain.take()
     if done.returncode or int(count) != jobs.large_rows:
         raise LoadFailed(f"{server.name} stored {count} of {jobs.large_rows} rows: {done.stderr}")
@@ -31,7 +31,7 @@ def peak_megabytes(jobs, method, path, server):
 
 
 def frames(lab, engine, store, size):
-    """Peak memory of a Python process that inserts a large frame, against the same insert without chxa. See --tables."""
+    """Peak memory of Python during the insert of a large frame, against the same without chxa. See --tables."""
     site = Site(lab, lab.zookeeper, engine, store, next(iter(PROFILES.values())))
     for name in size.tables or size.pick(smoke=TABLES[-1:], short=TABLES, full=TABLES):
         jobs = Jobs(site, SHAPES[name], size)
