@@ -12,6 +12,7 @@
 #include "op/node/node_state.h"
 #include "views/readers/policy_files.h"
 
+#include <dirent.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,6 +69,20 @@ static int watch_anew(struct coord *coord, size_t i)
     return code;
 }
 
+/* Notes the policies that an earlier process has left, because this one drops them. The node serves
+ * nobody yet, so the loop may wait. */
+static void find_own_policies(struct coord *coord)
+{
+    char *path = mem_printf("%s/access", coord->caps.roots[0]);
+    struct dirent **entries = nullptr;
+    for (int n = scandir(path, &entries, nullptr, nullptr); n > 0; n--) {
+        is_own_policy(coord, entries[n - 1]->d_name);
+        free(entries[n - 1]);
+    }
+    free(entries);
+    free(path);
+}
+
 void rule_changes_watch(struct coord *coord)
 {
     struct rule_watch *rules = &coord->node->rules;
@@ -83,6 +98,7 @@ void rule_changes_watch(struct coord *coord)
             log_warn("cannot watch ClickHouse's users, so writes check them more often",
                      "folder=%s error=\"%s\"", folders[i], uv_strerror(code));
     }
+    find_own_policies(coord);
 }
 
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms)

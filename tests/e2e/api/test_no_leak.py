@@ -408,6 +408,14 @@ def test_a_new_reader_is_noticed_at_once_and_no_steady_write_asks(serve, start_n
     write().ok()  # its mirror gets policies
     write().ok()
     assert surveys() == n
+    node.kill()
+    node.start_clock()
+    node.start()  # drops that mirror
+    write().ok()
+    node.idle(1)
+    write().ok()
+    assert surveys() == n + 1
+    node.stop_clock()
 
     client = Client(node.url, headers={"X-ClickHouse-User": "ann"})
     client.written("x", table, b"2\town\n")
