@@ -40,6 +40,7 @@ static bool is_own_policy(struct coord *coord, const char *name)
     case POLICY_FILE_GONE:
         return json_object_del(own, name) == 0;
     default:
+        json_object_del(own, name);
         return false;
     }
 }
@@ -109,6 +110,7 @@ void rule_changes_sweep(struct coord *coord, uint64_t now_ms)
             continue;
         rules->is_lost[i] = watch_anew(coord, i) != 0;
         count_change(coord);
+        rules->obeyed_ms = now_ms + OBEYED_MS;
     }
     if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
         rules->obeyed_ms = 0;
