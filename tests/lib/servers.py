@@ -465,6 +465,7 @@ class ClickHouse26(ClickHouse):
     engine = "26.12"
     version = versions.CHOSEN
     flags = ()  # settings for every statement, as --name=value
+    sql_users = "data/access"  # the folder in which a whole server keeps them
 
     def __init__(self, folder, zookeeper=None, replica="r1"):
         super().__init__(folder)
@@ -478,7 +479,7 @@ class ClickHouse26(ClickHouse):
         settings = self.settings
         if versions.mode_of(self.version) != "library":
             ports = {"http_port": self.http_port, "tcp_port": self.tcp_port, "interserver_port": free_port()}
-            settings += versions.config(self.version, folder=self.folder, **ports)
+            settings += versions.config(self.version, folder=self.folder, sql_users=self.sql_users, **ports)
         self.folder.joinpath("config.xml").write_text(
             CONFIG_26.format(
                 folder=self.folder,

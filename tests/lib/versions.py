@@ -74,7 +74,7 @@ BINARY_CONFIG = "<skip_check_for_incorrect_settings>1</skip_check_for_incorrect_
 SERVER_CONFIG = """
   <interserver_http_host>127.0.0.1</interserver_http_host>
   <interserver_http_port>{interserver_port}</interserver_http_port>
-  <access_control_path>{folder}/data/access/</access_control_path>
+  <access_control_path>{folder}/{sql_users}/</access_control_path>
   <mlock_executable>false</mlock_executable>
   <disable_internal_dns_cache>1</disable_internal_dns_cache>
   <send_crash_reports><enabled>false</enabled></send_crash_reports>

@@ -17,10 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *const folders[RULE_FOLDERS] = {"access", "preprocessed_configs"};
-
 /* ClickHouse writes a file before it obeys it, so each change counts again after this time. */
 constexpr uint64_t OBEYED_MS = 500;
+constexpr unsigned POLL_MS = 500;
 
 static void count_change(struct coord *coord)
 {
@@ -30,90 +29,122 @@ static void count_change(struct coord *coord)
 
 /* Our own policies come and go with each mirror. Such a file is tiny and has just been written, so the
  * loop may read it. It must: the next write may not pass before the change has counted. */
-static bool is_own_policy(struct coord *coord, const char *name)
+static bool is_own_policy(struct rule_watch *rules, const char *name)
 {
-    json_t *own = coord->node->rules.own_files;
-    switch (policy_files_judge(coord->caps.roots[0], name)) {
+    switch (policy_files_judge(rules->users.path, name)) {
     case POLICY_FILE_OWN:
-        json_object_set_new_nocheck(own, name, json_true());
+        json_object_set_new_nocheck(rules->own_files, name, json_true());
         return true;
     case POLICY_FILE_GONE:
-        return json_object_del(own, name) == 0;
+        return json_object_del(rules->own_files, name) == 0;
     default:
-        json_object_del(own, name);
+        json_object_del(rules->own_files, name);
         return false;
     }
 }
 
-static void file_changed(uv_fs_event_t *watch, const char *name, int, int)
+static void file_changed(uv_fs_event_t *events, const char *name, int, int)
 {
-    struct coord *coord = watch->data;
-    struct rule_watch *rules = &coord->node->rules;
-    size_t i = (size_t)(watch - rules->folders);
-    if (name == nullptr || strcmp(name, folders[i]) == 0) /* a restore may have replaced it */
-        rules->is_lost[i] = true;
+    struct rule_folder *folder = events->data;
+    struct rule_watch *rules = &folder->coord->node->rules;
+    if (name == nullptr || strcmp(name, strrchr(folder->path, '/') + 1) == 0)
+        folder->is_lost = true; /* a restore may have replaced it */
     else if (fnmatch("*.xml", name, 0) != 0 &&
-             (fnmatch("*.sql", name, 0) != 0 || is_own_policy(coord, name)))
+             (fnmatch("*.sql", name, 0) != 0 || is_own_policy(rules, name)))
         return;
-    count_change(coord);
+    rules->has_new_config |= folder == &rules->config;
+    count_change(folder->coord);
     rules->obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
 }
 
-/* Returns libuv's code. */
-static int watch_anew(struct coord *coord, size_t i)
+/* No event tells that the folder has appeared, or that one above it was replaced. */
+static void folder_polled(uv_fs_poll_t *poll, int code, const uv_stat_t *was, const uv_stat_t *is)
 {
-    uv_fs_event_t *watch = &coord->node->rules.folders[i];
-    char *path = mem_printf("%s/%s", coord->caps.roots[0], folders[i]);
-    uv_fs_event_stop(watch);
-    int code = uv_fs_event_start(watch, file_changed, path, 0);
-    free(path);
+    struct rule_folder *folder = poll->data;
+    struct rule_watch *rules = &folder->coord->node->rules;
+    if (code == 0 && (was->st_dev != is->st_dev || was->st_ino != is->st_ino)) {
+        folder->is_lost = true;
+        rules->has_new_config |= folder == &rules->config;
+    }
+}
+
+/* Returns libuv's code. A missing folder is not lost, because it has no rules that could change. */
+static int watch_anew(struct rule_folder *folder)
+{
+    uv_fs_poll_stop(&folder->poll);
+    uv_fs_event_stop(&folder->events);
+    int polled = uv_fs_poll_start(&folder->poll, folder_polled, folder->path, POLL_MS);
+    int code = polled ? polled : uv_fs_event_start(&folder->events, file_changed, folder->path, 0);
+    folder->is_lost = code && code != UV_ENOENT;
     return code;
 }
 
-/* Notes the policies that an earlier process has left, because this one drops them. The node serves
- * nobody yet, so the loop may wait. */
-static void find_own_policies(struct coord *coord)
+/* Takes the path. */
+static void start_watch(struct coord *coord, struct rule_folder *folder, char *path)
 {
-    char *path = mem_printf("%s/access", coord->caps.roots[0]);
+    uv_fs_event_init(coord->loop, &folder->events);
+    uv_fs_poll_init(coord->loop, &folder->poll);
+    folder->events.data = folder->poll.data = folder;
+    folder->coord = coord;
+    folder->path = path;
+    int code = watch_anew(folder);
+    if (folder->is_lost)
+        log_warn("cannot watch ClickHouse's users, so writes check them more often",
+                 "folder=%s error=\"%s\"", path, uv_strerror(code));
+}
+
+/* Notes the policies that an earlier process has left, because this one drops them. */
+static void find_own_policies(struct rule_watch *rules)
+{
     struct dirent **entries = nullptr;
-    for (int n = scandir(path, &entries, nullptr, nullptr); n > 0; n--) {
-        is_own_policy(coord, entries[n - 1]->d_name);
+    for (int n = scandir(rules->users.path, &entries, nullptr, nullptr); n > 0; n--) {
+        is_own_policy(rules, entries[n - 1]->d_name);
         free(entries[n - 1]);
     }
     free(entries);
-    free(path);
 }
 
+/* The node serves nobody yet, so the loop may wait for the files. */
 void rule_changes_watch(struct coord *coord)
 {
     struct rule_watch *rules = &coord->node->rules;
+    const char *root = coord->caps.roots[0];
     if (rules->own_files || coord->caps.lacks_access_control)
         return;
     rules->own_files = mem_made(json_object());
-    for (size_t i = 0; i < RULE_FOLDERS; i++) {
-        uv_fs_event_init(coord->loop, &rules->folders[i]);
-        rules->folders[i].data = coord;
-        int code = watch_anew(coord, i);
-        rules->is_lost[i] = code && code != UV_ENOENT;
-        if (rules->is_lost[i])
-            log_warn("cannot watch ClickHouse's users, so writes check them more often",
-                     "folder=%s error=\"%s\"", folders[i], uv_strerror(code));
-    }
-    find_own_policies(coord);
+    start_watch(coord, &rules->config, mem_printf("%s/preprocessed_configs", root));
+    start_watch(coord, &rules->users, policy_files_sql_folder(root));
+    find_own_policies(rules);
+}
+
+/* The configuration has just been written, so the loop may read it. */
+static void follow_users(struct coord *coord)
+{
+    struct rule_folder *users = &coord->node->rules.users;
+    char *path = policy_files_sql_folder(coord->caps.roots[0]);
+    users->is_lost |= strcmp(path, users->path) != 0;
+    free(users->path);
+    users->path = path;
 }
 
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms)
 {
     struct rule_watch *rules = &coord->node->rules;
-    for (size_t i = 0; i < RULE_FOLDERS; i++) {
-        if (!rules->is_lost[i])
-            continue;
-        rules->is_lost[i] = watch_anew(coord, i) != 0;
+    bool was_lost = rules->config.is_lost;
+    if (was_lost)
+        watch_anew(&rules->config);
+    if (rules->has_new_config)
+        follow_users(coord);
+    rules->has_new_config = false;
+    was_lost |= rules->users.is_lost;
+    if (rules->users.is_lost)
+        watch_anew(&rules->users);
+
+    if (was_lost) {
         count_change(coord);
         rules->obeyed_ms = now_ms + OBEYED_MS;
-    }
-    if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
-        rules->obeyed_ms = 0;
+    } else if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
         count_change(coord);
+        rules->obeyed_ms = 0;
     }
 }

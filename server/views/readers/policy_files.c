@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See policy_files.h. ClickHouse writes its merged configuration to preprocessed_configs/, always as
- * XML, and has a file in access/ for each thing that SQL has made.
+ * XML, and has a file for each thing that SQL has made. The configuration names their folder.
  */
 #include "views/readers/policy_files.h"
 
@@ -18,10 +18,10 @@
 #include <string.h>
 #include <strings.h>
 
-/* Returns the contents of a file under ClickHouse's data path (malloc'd), or NULL. */
-static char *read_text(const char *server_path, const char *folder, const char *name)
+/* Returns the contents of a file (malloc'd), or NULL. */
+static char *read_text(const char *folder, const char *name)
 {
-    char *path = mem_printf("%s/%s/%s", server_path, folder, name), *text = NULL;
+    char *path = mem_printf("%s/%s", folder, name), *text = NULL;
     FILE *file = fopen(path, "re");
     if (file && (getdelim(&text, &(size_t){0}, '\0', file) < 0 || ferror(file)))
         mem_replace(&text, NULL);
@@ -35,9 +35,10 @@ static char *read_text(const char *server_path, const char *folder, const char *
 
 struct xml_facts {
     bool are_strict;
-    bool has_sql;    /* SQL keeps users in access/ */
+    bool has_sql;    /* SQL keeps users in a folder */
     bool has_others; /* or in Keeper or memory, where we cannot read them */
     struct buf grants, secretive;
+    struct buf sql_folder; /* the one that gets new users */
 };
 
 struct xml_walk {
@@ -52,6 +53,7 @@ static void xml_facts_clear(struct xml_facts *facts)
 {
     buf_clear(&facts->grants);
     buf_clear(&facts->secretive);
+    buf_clear(&facts->sql_folder);
     *facts = (struct xml_facts){};
 }
 
@@ -92,6 +94,21 @@ static char *owner_of(const struct xml_walk *walk)
     return mem_strndup(name, strcspn(name, "/"));
 }
 
+/* ClickHouse takes access_control_path first, wherever it stands. */
+static void note_sql_folder(struct xml_walk *walk, const char *text)
+{
+    struct buf *folder = &walk->facts.sql_folder;
+    if (*text == '/' &&
+        (is_at(walk, "/*/access_control_path") ||
+         (folder->len == 0 && is_at(walk, "/*/user_directories/local_directory/path")))) {
+        size_t len = strlen(text);
+        while (len > 1 && strchr("/ \t", text[len - 1]))
+            len--;
+        buf_clear(folder);
+        buf_append(folder, text, len);
+    }
+}
+
 static void element_ended(void *arg, const char *)
 {
     struct xml_walk *walk = arg;
@@ -106,6 +123,7 @@ static void element_ended(void *arg, const char *)
         buf_printf(&facts->secretive, "\n%s\n", owner = owner_of(walk));
     else if (is_at(walk, "/*/access_control_improvements/users_without_row_policies_can_read_rows"))
         facts->are_strict |= chxa_has_word("0 false no off", word, strncasecmp);
+    note_sql_folder(walk, text);
     facts->has_sql |=
         is_at(walk, "/*/user_directories/local_directory") || is_at(walk, "/*/access_control_path");
     facts->has_others |=
@@ -152,7 +170,9 @@ static bool parse_xml(const char *xml, struct xml_facts *ret_facts)
 /* Reads one of ClickHouse's merged files. Returns false if it is missing or cannot be parsed. */
 static bool read_xml(const char *server_path, const char *name, struct xml_facts *facts)
 {
-    char *xml = read_text(server_path, "preprocessed_configs", name);
+    char *folder = mem_printf("%s/preprocessed_configs", server_path);
+    char *xml = read_text(folder, name);
+    free(folder);
     /* The first comment lists the merged files, whose names may hold a "--". XML forbids that. */
     const char *end = xml && strncmp(xml, "<!--", 4) == 0 ? strstr(xml, "-->") : nullptr;
     bool is_parsed = xml && parse_xml(end ? end + strlen("-->") : xml, facts);
@@ -164,18 +184,33 @@ static bool read_xml(const char *server_path, const char *name, struct xml_facts
 
 /* ---- all files ---- */
 
-/* Appends the GRANTs that were given in SQL. Returns
- * false if any file in access/ cannot be read. */
-static bool add_from_sql(const char *server_path, struct buf *grants)
+/* Unless the configuration has an absolute path, it is the usual one. The caller frees it. */
+static char *sql_folder(const char *server_path, struct xml_facts *config)
 {
-    char *path = mem_printf("%s/access", server_path);
+    return config->sql_folder.len ? buf_take(&config->sql_folder)
+                                  : mem_printf("%s/access", server_path);
+}
+
+char *policy_files_sql_folder(const char *server_path)
+{
+    struct xml_facts config = {};
+    read_xml(server_path, "config.xml", &config);
+    char *folder = sql_folder(server_path, &config);
+    xml_facts_clear(&config);
+    return folder;
+}
+
+/* Appends the GRANTs that were given in SQL. Returns false if any of their files cannot be read. */
+static bool add_from_sql(const char *server_path, struct xml_facts *config, struct buf *grants)
+{
+    char *path = sql_folder(server_path, config);
     struct dirent **entries = NULL;
     int n = scandir(path, &entries, NULL, NULL);
     bool is_whole = n >= 0;
     for (int i = 0; i < n; i++) {
         const char *suffix = strrchr(entries[i]->d_name, '.');
         if (suffix && strcmp(suffix, ".sql") == 0) {
-            char *definition = read_text(server_path, "access", entries[i]->d_name);
+            char *definition = read_text(path, entries[i]->d_name);
             is_whole = is_whole && definition;
             if (definition && strstr(definition, "\nATTACH GRANT "))
                 buf_printf(grants, "%s\n", strstr(definition, "\nATTACH GRANT "));
@@ -195,7 +230,7 @@ struct policy_files policy_files_read(const char *server_path, bool wants_grants
     struct policy_files files = {.are_strict = config.are_strict};
     if (has_config && wants_grants && !config.has_others &&
         read_xml(server_path, "users.xml", &users) &&
-        (!config.has_sql || add_from_sql(server_path, &users.grants)))
+        (!config.has_sql || add_from_sql(server_path, &config, &users.grants)))
         files.grants = mem_strdup(buf_str(&users.grants));
     files.secretive = config.secretive.len ? buf_take(&config.secretive) : NULL;
     xml_facts_clear(&config);
@@ -210,9 +245,9 @@ void policy_files_clear(struct policy_files *files)
     *files = (struct policy_files){0};
 }
 
-enum policy_file policy_files_judge(const char *server_path, const char *name)
+enum policy_file policy_files_judge(const char *folder, const char *name)
 {
-    char *definition = read_text(server_path, "access", name);
+    char *definition = read_text(folder, name);
     if (definition == nullptr)
         return POLICY_FILE_GONE;
     bool is_own = chxa_has_prefix(definition, "ATTACH ROW POLICY `" OWN_POLICY_PREFIX);

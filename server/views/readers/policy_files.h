@@ -28,9 +28,12 @@ struct policy_files {
 struct policy_files policy_files_read(const char *server_path, bool wants_grants);
 void policy_files_clear(struct policy_files *files);
 
-/* Tells whether the file access/<name> has one of chxad's own policies. Blocks. */
+/* The folder in which ClickHouse keeps what SQL makes, without a final slash (malloc'd). Blocks. */
+char *policy_files_sql_folder(const char *server_path);
+
+/* Tells whether this file of that folder has one of chxad's own policies. Blocks. */
 enum policy_file { POLICY_FILE_GONE, POLICY_FILE_OWN, POLICY_FILE_OTHER };
-enum policy_file policy_files_judge(const char *server_path, const char *name);
+enum policy_file policy_files_judge(const char *folder, const char *name);
 
 /* True if the files show that the cluster has a <secret>. False if they could not be read. */
 bool policy_files_has_secret(const struct policy_files *files, const char *cluster);

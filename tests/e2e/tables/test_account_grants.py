@@ -19,6 +19,7 @@ SEE = "GRANT SHOW TABLES, SHOW COLUMNS ON *.* TO `node`"
 BLIND = "REVOKE ALL ON marts.* FROM node"
 WIDE = "GRANT CREATE, DROP, SELECT, INSERT, ALTER ON *.*"  # where a name can have no wildcard
 OVERWRITE = {"overwrite": "written", "views": "overwrite"}
+USERS, UNSEEN = "private/users", "private/unseen"  # outside the data path, as after a change of <path> alone
 VERSION = versions.CHOSEN if versions.is_whole(versions.CHOSEN) else versions.WHOLE  # GRANT needs a whole server
 
 
@@ -45,13 +46,14 @@ class Shop:
 
     def start_unwatched(self) -> Client:
         """The nodes keep a yes for an hour, as they would where ZooKeeper has the users."""
-        folders = [server.folder / "data/access" for server in self.shards.servers]
-        moved = [folder.rename(folder.with_name("away")) for folder in folders]
-        try:
-            return self.start("node", access_cache_ms=3_600_000)
-        finally:
-            for folder in moved:
-                folder.rename(folder.with_name("access"))
+        self.name_folder(USERS, UNSEEN)
+        return self.start("node", access_cache_ms=3_600_000)
+
+    def name_folder(self, old: str, new: str) -> None:
+        """Only to the nodes: ClickHouse does not read this file."""
+        for server in self.shards.servers:
+            config = server.folder / "data/preprocessed_configs/config.xml"
+            config.write_text(config.read_text().replace(old, new))
 
     def run(self, *statements: str, place: int = 0) -> str:
         server, database = self.shards.servers[place], self.shards.database
@@ -83,10 +85,13 @@ def shop(lab, home):
         settings = SETTINGS.format(lab.folder)
         settings += f"<custom_local_disks_base_directory>{folder}/</custom_local_disks_base_directory>"
         engine = versions.USUAL if VERSION == versions.CHOSEN else versions.WHOLE
-        lab.running["account grants"] = ClickHouses(folder, lab.zookeeper, engine, 1, 2, users=BOSS, settings=settings)
+        own = {"users": BOSS, "settings": settings, "sql_users": USERS}
+        lab.running["account grants"] = ClickHouses(folder, lab.zookeeper, engine, 1, 2, **own)
     shards = Shards(lab.running["account grants"].start(), home, f"zookeeper:{lab.zookeeper.address}/{home.name}")
-    yield Shop(shards)
+    made = Shop(shards)
+    yield made
     shards.close()
+    made.name_folder(UNSEEN, USERS)
 
 
 def advice(reply: Answer) -> str:
@@ -114,15 +119,25 @@ def test_no_write_without_the_grant(shop):
 
 
 @pytest.mark.versions
-@pytest.mark.parametrize("is_restored", [False, True])
-def test_a_revoke_ends_the_cached_yes(shop, is_restored):
+@pytest.mark.parametrize("story", ["plain", "restored", "parent replaced", "missing at first", "named later"])
+def test_a_revoke_ends_the_cached_yes(shop, story):
+    folder = shop.shards.servers[0].folder / USERS
+    moved = folder.parent if story == "parent replaced" else folder
+    old = moved.with_name("old")
+    if story == "missing at first":
+        moved.rename(old)
+    if story == "named later":
+        shop.name_folder(USERS, UNSEEN)
     client = shop.start(access_cache_ms=3_600_000)
-    if is_restored:
-        folder = shop.shards.servers[0].folder / "data/access"
-        old = folder.rename(folder.with_name("old"))
-        shutil.copytree(old, folder)
-        shutil.rmtree(old)
-        time.sleep(2)  # until the change has counted for the last time
+    if story in ("restored", "parent replaced"):
+        moved.rename(old)
+    if old.exists():
+        shutil.copytree(old, moved)
+        old.rename(moved.with_name(f"old of {shop.shards.database}"))
+    if story == "named later":
+        shop.name_folder(UNSEEN, USERS)
+    if story != "plain":
+        time.sleep(3)  # until the change has counted for the last time
     shop.write("open", 1).ok()
     shop.run(BLIND)
     assert advice(shop.write("blind", 2)) == advice(client.prepare("open")) == SEE

@@ -94,6 +94,42 @@ START_TEST(grants_are_known_only_if_all_can_be_read)
     ck_assert_int_eq(files.grants != nullptr, directories[_i].has_grants);
 }
 
+#define LOCAL(path)                                                                                \
+    "<user_directories><local_directory><path>" path "</path></local_directory></"                 \
+                                                     "user_directories>"
+
+static const struct {
+    const char *config, *folder; /* NULL: the usual one */
+} sql_folders[] = {
+    {ROOT(""), nullptr},
+    {ROOT(LOCAL("/var/lib/a b/")), "/var/lib/a b"},
+    {ROOT(LOCAL("\n /a\n") LOCAL("/b")), "/a"},
+    {ROOT(LOCAL("/a") "<access_control_path>/b/</access_control_path>"), "/b"},
+    {ROOT("<access_control_path>/b/</access_control_path>" LOCAL("/a")), "/b"},
+    {ROOT("<access_control_path/>" LOCAL("/a")), "/a"},
+    {ROOT(LOCAL("./access/")), nullptr},
+    {"<clickhouse>" LOCAL("/a"), nullptr},
+};
+
+START_TEST(the_folder_of_sql_users)
+{
+    read_files(sql_folders[_i].config, ROOT(""));
+    char *found = policy_files_sql_folder(".");
+    ck_assert_str_eq(found, sql_folders[_i].folder ? sql_folders[_i].folder : "./access");
+    free(found);
+}
+
+START_TEST(a_moved_data_path_has_only_a_copy_of_the_users)
+{
+    ck_assert(mkdir("access", 0700) == 0 && mkdir("users", 0700) == 0);
+    put("access/1.sql", "ATTACH USER ann;\nATTACH GRANT old TO ann;");
+    put("users/1.sql", "ATTACH USER ann;\nATTACH GRANT new TO ann;");
+    char config[200];
+    snprintf(config, sizeof config, ROOT(LOCAL("%s/users/")), folder);
+    read_files(config, ROOT(""));
+    ck_assert_pstr_eq(files.grants, "\nATTACH GRANT new TO ann;\n");
+}
+
 static const struct {
     const char *config;
     bool are_strict;
@@ -135,5 +171,7 @@ int main(void)
 {
     return suite_main(60, setup, teardown, {grants_are_whole_statements, ROWS(grants)},
                       {grants_are_known_only_if_all_can_be_read, ROWS(directories)},
+                      {the_folder_of_sql_users, ROWS(sql_folders)},
+                      {a_moved_data_path_has_only_a_copy_of_the_users, 1},
                       {strict_policies, ROWS(settings)}, {clusters_with_a_secret, 1});
 }
