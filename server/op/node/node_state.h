@@ -23,19 +23,10 @@ struct early_removal_state {
 };
 
 /* See rule_changes.c. */
-struct rule_folder {
-    struct coord *coord;
-    char *path;
-    uv_fs_event_t events;
-    uv_fs_poll_t poll;
-    bool is_lost; /* each sweep tries again, and counts as a change */
-};
-
 struct rule_watch {
-    struct rule_folder config, users;
-    bool has_new_config; /* which may name another folder of users */
-    json_t *own_files;   /* a set: those with chxad's policies; NULL until the watch starts */
-    uint64_t obeyed_ms;  /* monotonic: when the last change counts again; or 0 */
+    struct rule_folder *folders; /* a list; empty until the watch starts */
+    bool has_new_config;         /* which may name another folder */
+    uint64_t obeyed_ms;          /* monotonic: when the last change counts again; or 0 */
 };
 
 struct coord_node {

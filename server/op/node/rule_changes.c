@@ -16,10 +16,21 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* ClickHouse writes a file before it obeys it, so each change counts again after this time. */
 constexpr uint64_t OBEYED_MS = 500;
-constexpr unsigned POLL_MS = 500;
+
+/* It stays watched when the configuration names another, which ClickHouse takes at its next start. */
+struct rule_folder {
+    struct rule_folder *next;
+    struct coord *coord;
+    char *path;
+    uv_fs_event_t events;
+    struct stat found; /* when the watch began; zeros if the folder was missing */
+    bool is_lost;      /* each sweep tries again, and counts as a change */
+    json_t *own_files; /* a set: those with chxad's policies */
+};
 
 static void count_change(struct coord *coord)
 {
@@ -27,18 +38,24 @@ static void count_change(struct coord *coord)
     coord->caps.sees_all_tables = false;
 }
 
+static void count_twice(struct coord *coord)
+{
+    count_change(coord);
+    coord->node->rules.obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
+}
+
 /* Our own policies come and go with each mirror. Such a file is tiny and has just been written, so the
  * loop may read it. It must: the next write may not pass before the change has counted. */
-static bool is_own_policy(struct rule_watch *rules, const char *name)
+static bool is_own_policy(struct rule_folder *folder, const char *name)
 {
-    switch (policy_files_judge(rules->users.path, name)) {
+    switch (policy_files_judge(folder->path, name)) {
     case POLICY_FILE_OWN:
-        json_object_set_new_nocheck(rules->own_files, name, json_true());
+        json_object_set_new_nocheck(folder->own_files, name, json_true());
         return true;
     case POLICY_FILE_GONE:
-        return json_object_del(rules->own_files, name) == 0;
+        return json_object_del(folder->own_files, name) == 0;
     default:
-        json_object_del(rules->own_files, name);
+        json_object_del(folder->own_files, name);
         return false;
     }
 }
@@ -46,105 +63,105 @@ static bool is_own_policy(struct rule_watch *rules, const char *name)
 static void file_changed(uv_fs_event_t *events, const char *name, int, int)
 {
     struct rule_folder *folder = events->data;
-    struct rule_watch *rules = &folder->coord->node->rules;
     if (name == nullptr || strcmp(name, strrchr(folder->path, '/') + 1) == 0)
-        folder->is_lost = true; /* a restore may have replaced it */
-    else if (fnmatch("*.xml", name, 0) != 0 &&
-             (fnmatch("*.sql", name, 0) != 0 || is_own_policy(rules, name)))
+        folder->is_lost = true; /* a restore may have replaced it, under the same inode */
+    else if (fnmatch("*.xml", name, 0) == 0)
+        folder->coord->node->rules.has_new_config = true;
+    else if (fnmatch("*.sql", name, 0) != 0 || is_own_policy(folder, name))
         return;
-    rules->has_new_config |= folder == &rules->config;
-    count_change(folder->coord);
-    rules->obeyed_ms = clock_monotonic_ms() + OBEYED_MS;
+    count_twice(folder->coord);
+}
+
+/* The watch keeps the folder in the kernel's cache, so this waits for no disk. */
+static struct stat look_at(const struct rule_folder *folder)
+{
+    struct stat now;
+    return stat(folder->path, &now) == 0 ? now : (struct stat){};
 }
 
 /* No event tells that the folder has appeared, or that one above it was replaced. */
-static void folder_polled(uv_fs_poll_t *poll, int code, const uv_stat_t *was, const uv_stat_t *is)
+static bool is_another(const struct rule_folder *folder)
 {
-    struct rule_folder *folder = poll->data;
-    struct rule_watch *rules = &folder->coord->node->rules;
-    if (code == 0 && (was->st_dev != is->st_dev || was->st_ino != is->st_ino)) {
-        folder->is_lost = true;
-        rules->has_new_config |= folder == &rules->config;
-    }
+    struct stat now = look_at(folder);
+    return now.st_dev != folder->found.st_dev || now.st_ino != folder->found.st_ino;
 }
 
-/* Returns libuv's code. A missing folder is not lost, because it has no rules that could change. */
+/* Returns libuv's code. */
 static int watch_anew(struct rule_folder *folder)
 {
-    uv_fs_poll_stop(&folder->poll);
     uv_fs_event_stop(&folder->events);
-    int polled = uv_fs_poll_start(&folder->poll, folder_polled, folder->path, POLL_MS);
-    int code = polled ? polled : uv_fs_event_start(&folder->events, file_changed, folder->path, 0);
-    folder->is_lost = code && code != UV_ENOENT;
+    folder->found = look_at(folder);
+    int code = uv_fs_event_start(&folder->events, file_changed, folder->path, 0);
+    folder->is_lost = code && (code != UV_ENOENT || folder->found.st_ino);
     return code;
 }
 
-/* Takes the path. */
-static void start_watch(struct coord *coord, struct rule_folder *folder, char *path)
-{
-    uv_fs_event_init(coord->loop, &folder->events);
-    uv_fs_poll_init(coord->loop, &folder->poll);
-    folder->events.data = folder->poll.data = folder;
-    folder->coord = coord;
-    folder->path = path;
-    int code = watch_anew(folder);
-    if (folder->is_lost)
-        log_warn("cannot watch ClickHouse's users, so writes check them more often",
-                 "folder=%s error=\"%s\"", path, uv_strerror(code));
-}
-
 /* Notes the policies that an earlier process has left, because this one drops them. */
-static void find_own_policies(struct rule_watch *rules)
+static void find_own_policies(struct rule_folder *folder)
 {
     struct dirent **entries = nullptr;
-    for (int n = scandir(rules->users.path, &entries, nullptr, nullptr); n > 0; n--) {
-        is_own_policy(rules, entries[n - 1]->d_name);
+    for (int n = scandir(folder->path, &entries, nullptr, nullptr); n > 0; n--) {
+        if (fnmatch("*.sql", entries[n - 1]->d_name, 0) == 0)
+            is_own_policy(folder, entries[n - 1]->d_name);
         free(entries[n - 1]);
     }
     free(entries);
 }
 
-/* The node serves nobody yet, so the loop may wait for the files. */
-void rule_changes_watch(struct coord *coord)
+static void watch(struct coord *coord, const char *path)
 {
-    struct rule_watch *rules = &coord->node->rules;
-    const char *root = coord->caps.roots[0];
-    if (rules->own_files || coord->caps.lacks_access_control)
-        return;
-    rules->own_files = mem_made(json_object());
-    start_watch(coord, &rules->config, mem_printf("%s/preprocessed_configs", root));
-    start_watch(coord, &rules->users, policy_files_sql_folder(root));
-    find_own_policies(rules);
+    struct rule_folder **place = &coord->node->rules.folders;
+    for (; *place; place = &(*place)->next)
+        if (strcmp((*place)->path, path) == 0)
+            return;
+    struct rule_folder *folder = *place = mem_alloc(sizeof *folder);
+    *folder = (struct rule_folder){
+        .coord = coord, .path = mem_strdup(path), .own_files = mem_made(json_object())};
+    uv_fs_event_init(coord->loop, &folder->events);
+    folder->events.data = folder;
+    int code = watch_anew(folder);
+    if (folder->is_lost)
+        log_warn("cannot watch ClickHouse's users, so writes check them more often",
+                 "folder=%s error=\"%s\"", path, uv_strerror(code));
+    count_change(coord);
 }
 
-/* The configuration has just been written, so the loop may read it. */
-static void follow_users(struct coord *coord)
+/* The node serves nobody yet, or the configuration has just been written. So the loop may read it. */
+static void watch_sql_folders(struct coord *coord)
 {
-    struct rule_folder *users = &coord->node->rules.users;
-    char *path = policy_files_sql_folder(coord->caps.roots[0]);
-    users->is_lost |= strcmp(path, users->path) != 0;
-    free(users->path);
-    users->path = path;
+    json_t *paths = policy_files_sql_folders(coord->caps.roots[0]);
+    for (size_t i = 0; i < json_array_size(paths); i++)
+        watch(coord, json_string_value(json_array_get(paths, i)));
+    json_decref(paths);
+}
+
+void rule_changes_watch(struct coord *coord)
+{
+    if (coord->node->rules.folders || coord->caps.lacks_access_control)
+        return;
+    char *path = mem_printf("%s/preprocessed_configs", coord->caps.roots[0]);
+    watch(coord, path);
+    free(path);
+    watch_sql_folders(coord);
+    for (struct rule_folder *folder = coord->node->rules.folders; folder; folder = folder->next)
+        find_own_policies(folder);
 }
 
 void rule_changes_sweep(struct coord *coord, uint64_t now_ms)
 {
     struct rule_watch *rules = &coord->node->rules;
-    bool was_lost = rules->config.is_lost;
-    if (was_lost)
-        watch_anew(&rules->config);
-    if (rules->has_new_config)
-        follow_users(coord);
-    rules->has_new_config = false;
-    was_lost |= rules->users.is_lost;
-    if (rules->users.is_lost)
-        watch_anew(&rules->users);
-
-    if (was_lost) {
-        count_change(coord);
-        rules->obeyed_ms = now_ms + OBEYED_MS;
-    } else if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
-        count_change(coord);
+    for (struct rule_folder *folder = rules->folders; folder; folder = folder->next) {
+        if (!folder->is_lost && !is_another(folder))
+            continue;
+        rules->has_new_config |= watch_anew(folder) == 0;
+        count_twice(coord);
+    }
+    if (rules->has_new_config) {
+        rules->has_new_config = false;
+        watch_sql_folders(coord);
+    }
+    if (rules->obeyed_ms && now_ms >= rules->obeyed_ms) {
         rules->obeyed_ms = 0;
+        count_change(coord);
     }
 }

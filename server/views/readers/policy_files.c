@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See policy_files.h. ClickHouse writes its merged configuration to preprocessed_configs/, always as
- * XML, and has a file for each thing that SQL has made. The configuration names their folder.
+ * XML, and has a file for each thing that SQL has made. The configuration names their folders.
  */
 #include "views/readers/policy_files.h"
 
@@ -11,12 +11,14 @@
 #include "views/readers/view_rules.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <expat.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 /* Returns the contents of a file (malloc'd), or NULL. */
 static char *read_text(const char *folder, const char *name)
@@ -35,10 +37,9 @@ static char *read_text(const char *folder, const char *name)
 
 struct xml_facts {
     bool are_strict;
-    bool has_sql;    /* SQL keeps users in a folder */
-    bool has_others; /* or in Keeper or memory, where we cannot read them */
+    json_t *sql_folders; /* the paths under which SQL keeps users; or NULL */
+    bool has_others;     /* it keeps some in Keeper or memory, where we cannot read them */
     struct buf grants, secretive;
-    struct buf sql_folder; /* the one that gets new users */
 };
 
 struct xml_walk {
@@ -53,7 +54,7 @@ static void xml_facts_clear(struct xml_facts *facts)
 {
     buf_clear(&facts->grants);
     buf_clear(&facts->secretive);
-    buf_clear(&facts->sql_folder);
+    json_decref(facts->sql_folders);
     *facts = (struct xml_facts){};
 }
 
@@ -94,19 +95,14 @@ static char *owner_of(const struct xml_walk *walk)
     return mem_strndup(name, strcspn(name, "/"));
 }
 
-/* ClickHouse takes access_control_path first, wherever it stands. */
-static void note_sql_folder(struct xml_walk *walk, const char *text)
+static void add_sql_folder(struct xml_facts *facts, const char *text)
 {
-    struct buf *folder = &walk->facts.sql_folder;
-    if (*text == '/' &&
-        (is_at(walk, "/*/access_control_path") ||
-         (folder->len == 0 && is_at(walk, "/*/user_directories/local_directory/path")))) {
-        size_t len = strlen(text);
-        while (len > 1 && strchr("/ \t", text[len - 1]))
-            len--;
-        buf_clear(folder);
-        buf_append(folder, text, len);
-    }
+    size_t len = strlen(text);
+    while (len > 1 && strchr("/ \t", text[len - 1]))
+        len--;
+    if (facts->sql_folders == nullptr)
+        facts->sql_folders = mem_made(json_array());
+    json_array_append_new(facts->sql_folders, json_stringn_nocheck(text, len));
 }
 
 static void element_ended(void *arg, const char *)
@@ -123,9 +119,9 @@ static void element_ended(void *arg, const char *)
         buf_printf(&facts->secretive, "\n%s\n", owner = owner_of(walk));
     else if (is_at(walk, "/*/access_control_improvements/users_without_row_policies_can_read_rows"))
         facts->are_strict |= chxa_has_word("0 false no off", word, strncasecmp);
-    note_sql_folder(walk, text);
-    facts->has_sql |=
-        is_at(walk, "/*/user_directories/local_directory") || is_at(walk, "/*/access_control_path");
+    else if (*text && (is_at(walk, "/*/user_directories/local*/path") ||
+                       is_at(walk, "/*/access_control_path")))
+        add_sql_folder(facts, text);
     facts->has_others |=
         is_at(walk, "/*/user_directories/replicated") || is_at(walk, "/*/user_directories/memory");
     free(word);
@@ -184,26 +180,31 @@ static bool read_xml(const char *server_path, const char *name, struct xml_facts
 
 /* ---- all files ---- */
 
-/* Unless the configuration has an absolute path, it is the usual one. The caller frees it. */
-static char *sql_folder(const char *server_path, struct xml_facts *config)
+static json_t *usual_sql_folder(const char *server_path)
 {
-    return config->sql_folder.len ? buf_take(&config->sql_folder)
-                                  : mem_printf("%s/access", server_path);
-}
-
-char *policy_files_sql_folder(const char *server_path)
-{
-    struct xml_facts config = {};
-    read_xml(server_path, "config.xml", &config);
-    char *folder = sql_folder(server_path, &config);
-    xml_facts_clear(&config);
+    char *path = mem_printf("%s/access", server_path);
+    json_t *folder = mem_made(json_string_nocheck(path));
+    free(path);
     return folder;
 }
 
-/* Appends the GRANTs that were given in SQL. Returns false if any of their files cannot be read. */
-static bool add_from_sql(const char *server_path, struct xml_facts *config, struct buf *grants)
+json_t *policy_files_sql_folders(const char *server_path)
 {
-    char *path = sql_folder(server_path, config);
+    struct xml_facts config = {};
+    json_t *folders = mem_made(json_array()), *named = nullptr;
+    size_t i = 0;
+    read_xml(server_path, "config.xml", &config);
+    json_array_append_new(folders, usual_sql_folder(server_path));
+    json_array_foreach (config.sql_folders, i, named)
+        if (*json_string_value(named) == '/')
+            json_array_append(folders, named);
+    xml_facts_clear(&config);
+    return folders;
+}
+
+/* Appends the GRANTs that were given in SQL. Returns false if any of their files cannot be read. */
+static bool add_from_folder(const char *path, struct buf *grants)
+{
     struct dirent **entries = NULL;
     int n = scandir(path, &entries, NULL, NULL);
     bool is_whole = n >= 0;
@@ -219,7 +220,20 @@ static bool add_from_sql(const char *server_path, struct xml_facts *config, stru
         free(entries[i]);
     }
     free(entries);
-    free(path);
+    return is_whole;
+}
+
+/* A relative path, or a link that only ClickHouse's container has, stands for the usual folder. */
+static bool add_from_sql(const char *server_path, const json_t *folders, struct buf *grants)
+{
+    json_t *usual = usual_sql_folder(server_path);
+    bool is_whole = true;
+    for (size_t i = 0; i < json_array_size(folders); i++) {
+        const char *path = json_string_value(json_array_get(folders, i));
+        bool is_here = *path == '/' && (access(path, F_OK) == 0 || errno != ENOENT);
+        is_whole = is_whole && add_from_folder(is_here ? path : json_string_value(usual), grants);
+    }
+    json_decref(usual);
     return is_whole;
 }
 
@@ -230,7 +244,7 @@ struct policy_files policy_files_read(const char *server_path, bool wants_grants
     struct policy_files files = {.are_strict = config.are_strict};
     if (has_config && wants_grants && !config.has_others &&
         read_xml(server_path, "users.xml", &users) &&
-        (!config.has_sql || add_from_sql(server_path, &config, &users.grants)))
+        add_from_sql(server_path, config.sql_folders, &users.grants))
         files.grants = mem_strdup(buf_str(&users.grants));
     files.secretive = config.secretive.len ? buf_take(&config.secretive) : NULL;
     xml_facts_clear(&config);

@@ -5,6 +5,7 @@
 #ifndef CHXA_VIEWS_READERS_POLICY_FILES_H
 #define CHXA_VIEWS_READERS_POLICY_FILES_H
 
+#include <jansson.h>
 #include <stdbool.h>
 
 /* The server_path for policy_files_read, in SQL; "" if it is not known. */
@@ -28,10 +29,11 @@ struct policy_files {
 struct policy_files policy_files_read(const char *server_path, bool wants_grants);
 void policy_files_clear(struct policy_files *files);
 
-/* The folder in which ClickHouse keeps what SQL makes, without a final slash (malloc'd). Blocks. */
-char *policy_files_sql_folder(const char *server_path);
+/* Returns a new array of the folders in which ClickHouse may keep what SQL makes, without a final
+ * slash: the usual one, and those that its configuration names. Blocks. */
+json_t *policy_files_sql_folders(const char *server_path);
 
-/* Tells whether this file of that folder has one of chxad's own policies. Blocks. */
+/* Tells whether this file of such a folder has one of chxad's own policies. Blocks. */
 enum policy_file { POLICY_FILE_GONE, POLICY_FILE_OWN, POLICY_FILE_OTHER };
 enum policy_file policy_files_judge(const char *folder, const char *name);
 

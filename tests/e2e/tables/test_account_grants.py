@@ -119,7 +119,9 @@ def test_no_write_without_the_grant(shop):
 
 
 @pytest.mark.versions
-@pytest.mark.parametrize("story", ["plain", "restored", "parent replaced", "missing at first", "named later"])
+@pytest.mark.parametrize(
+    "story", ["plain", "restored", "parent replaced", "missing at first", "named later", "named no more"]
+)
 def test_a_revoke_ends_the_cached_yes(shop, story):
     folder = shop.shards.servers[0].folder / USERS
     moved = folder.parent if story == "parent replaced" else folder
@@ -136,8 +138,10 @@ def test_a_revoke_ends_the_cached_yes(shop, story):
         old.rename(moved.with_name(f"old of {shop.shards.database}"))
     if story == "named later":
         shop.name_folder(UNSEEN, USERS)
+    if story == "named no more":
+        shop.name_folder(USERS, UNSEEN)
     if story != "plain":
-        time.sleep(3)  # until the change has counted for the last time
+        time.sleep(2)  # until the change has counted for the last time
     shop.write("open", 1).ok()
     shop.run(BLIND)
     assert advice(shop.write("blind", 2)) == advice(client.prepare("open")) == SEE

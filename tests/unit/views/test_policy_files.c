@@ -83,7 +83,7 @@ static const struct {
     {ROOT("<user_directories><memory>\n</memory></user_directories>"), false},
     {ROOT("<user_directories><replicated><a/></replicated></user_directories>"), false},
     /* The folder access/ is missing. */
-    {ROOT("<user_directories><local_directory/></user_directories>"), false},
+    {ROOT("<user_directories><local><path>a</path></local></user_directories>"), false},
     {ROOT("<access_control_path>access</access_control_path>"), false},
     {"<clickhouse>", false},
 };
@@ -96,38 +96,49 @@ START_TEST(grants_are_known_only_if_all_can_be_read)
 
 #define LOCAL(path)                                                                                \
     "<user_directories><local_directory><path>" path "</path></local_directory></"                 \
-                                                     "user_directories>"
+    "user_directories>"
 
 static const struct {
-    const char *config, *folder; /* NULL: the usual one */
+    const char *config, *folders;
 } sql_folders[] = {
-    {ROOT(""), nullptr},
-    {ROOT(LOCAL("/var/lib/a b/")), "/var/lib/a b"},
-    {ROOT(LOCAL("\n /a\n") LOCAL("/b")), "/a"},
-    {ROOT(LOCAL("/a") "<access_control_path>/b/</access_control_path>"), "/b"},
-    {ROOT("<access_control_path>/b/</access_control_path>" LOCAL("/a")), "/b"},
-    {ROOT("<access_control_path/>" LOCAL("/a")), "/a"},
-    {ROOT(LOCAL("./access/")), nullptr},
-    {"<clickhouse>" LOCAL("/a"), nullptr},
+    {ROOT(""), "[\"./access\"]"},
+    {ROOT(LOCAL("/var/lib/a b/")), "[\"./access\", \"/var/lib/a b\"]"},
+    {ROOT(LOCAL("\n /a\n") "<access_control_path>/b/</access_control_path>"),
+     "[\"./access\", \"/a\", \"/b\"]"},
+    {ROOT("<user_directories><local><path>/a</path></local></user_directories>"),
+     "[\"./access\", \"/a\"]"},
+    {ROOT("<access_control_path/>" LOCAL("./access/")), "[\"./access\"]"},
+    {"<clickhouse>" LOCAL("/a"), "[\"./access\"]"},
 };
 
-START_TEST(the_folder_of_sql_users)
+START_TEST(the_folders_of_sql_users)
 {
     read_files(sql_folders[_i].config, ROOT(""));
-    char *found = policy_files_sql_folder(".");
-    ck_assert_str_eq(found, sql_folders[_i].folder ? sql_folders[_i].folder : "./access");
-    free(found);
+    json_t *found = policy_files_sql_folders(".");
+    char *text = json_dumps(found, 0);
+    ck_assert_str_eq(text, sql_folders[_i].folders);
+    free(text);
+    json_decref(found);
 }
 
-START_TEST(a_moved_data_path_has_only_a_copy_of_the_users)
+#define GRANTED(role) "\nATTACH GRANT " role " TO ann;"
+
+static const struct {
+    const char *named, *grants;
+} places[] = {
+    {"users/", GRANTED("named") "\n"}, /* the data path has only an old copy */
+    {"link/of/container", GRANTED("usual") "\n"},
+};
+
+START_TEST(sql_grants_come_from_the_named_folder)
 {
     ck_assert(mkdir("access", 0700) == 0 && mkdir("users", 0700) == 0);
-    put("access/1.sql", "ATTACH USER ann;\nATTACH GRANT old TO ann;");
-    put("users/1.sql", "ATTACH USER ann;\nATTACH GRANT new TO ann;");
+    put("access/1.sql", "ATTACH USER ann;" GRANTED("usual"));
+    put("users/1.sql", "ATTACH USER ann;" GRANTED("named"));
     char config[200];
-    snprintf(config, sizeof config, ROOT(LOCAL("%s/users/")), folder);
+    snprintf(config, sizeof config, ROOT(LOCAL("%s/%s")), folder, places[_i].named);
     read_files(config, ROOT(""));
-    ck_assert_pstr_eq(files.grants, "\nATTACH GRANT new TO ann;\n");
+    ck_assert_pstr_eq(files.grants, places[_i].grants);
 }
 
 static const struct {
@@ -171,7 +182,7 @@ int main(void)
 {
     return suite_main(60, setup, teardown, {grants_are_whole_statements, ROWS(grants)},
                       {grants_are_known_only_if_all_can_be_read, ROWS(directories)},
-                      {the_folder_of_sql_users, ROWS(sql_folders)},
-                      {a_moved_data_path_has_only_a_copy_of_the_users, 1},
+                      {the_folders_of_sql_users, ROWS(sql_folders)},
+                      {sql_grants_come_from_the_named_folder, ROWS(places)},
                       {strict_policies, ROWS(settings)}, {clusters_with_a_secret, 1});
 }
