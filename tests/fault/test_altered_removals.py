@@ -127,6 +127,7 @@ def assert_needed_nobody(job):
     until(lambda: not job.engine.staged(), job.engine.staged)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("name", [name for name in JOBS if name != "erasure"])
 @pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), "ReplicatedReplacingMergeTree"])
@@ -162,6 +163,7 @@ def test_without_a_kill(engine, life, proxy, name, words, kind):
     assert proxy.hook is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["delete", "drop"])
 def test_the_next_alter_and_the_next_run(engine, life, name):
     """The overwrite is asked for while the rows are converted twice, and must remove them."""
@@ -182,6 +184,7 @@ def test_the_next_alter_and_the_next_run(engine, life, name):
     assert_needed_nobody(job)
 
 
+@pytest.mark.slow
 def test_the_converted_rows_wait_for_the_delete(engine, life):
     job = Job(engine, life, "delete")
     with job.down():
@@ -331,6 +334,7 @@ def test_an_operator_accepts_a_changed_condition(engine, life):
     job.assert_ends()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "place,change",
     [("commit.decide:after", "MODIFY COLUMN c UInt32"), ("commit.bar:before:2", TOKYO)],
@@ -345,6 +349,7 @@ def test_a_change_that_leaves_the_delete_alone(engine, life, place, change):
     assert_needed_nobody(job)
 
 
+@pytest.mark.slow
 def test_a_rebuild_while_the_mutation_runs(engine, life):
     job = Job(engine, life, "delete")
     engine.query(f"SYSTEM STOP MERGES {job.table}")

@@ -30,6 +30,7 @@ REPLACED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 @pytest.mark.parametrize("how", REPLACED)
 def test_another_table_under_the_name(half, how):
@@ -133,6 +134,7 @@ def test_the_record_changes_before_the_reason_is_stored(engine, store, home):
     life.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_attached_and_altered_since(engine, store, home):
     """A replica's parts are others after the ALTER, which the staged ones do not suit. They are in the table all the same."""
@@ -174,6 +176,7 @@ def test_altered_just_before_and_merged_since(engine, store, home):
     life.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("before", [5, 0])
@@ -194,6 +197,7 @@ def test_never_sent_and_much_has_happened_since(engine, store, home, before):
     half.ends_well()
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("deduplicates", [True, False])

@@ -139,6 +139,7 @@ class TestTimeouts:
         ends_as(client, "old", "Aborted", TOTAL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("back_ms", [2000, YEAR])
 def test_a_sink_restarts_where_it_was(start, engine, table, back_ms):

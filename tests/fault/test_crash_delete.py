@@ -127,6 +127,7 @@ def test_matrix(world, heads, kind):
     tell_all(world, "delete", [fault for fault in faults if fault.startswith(heads)])
 
 
+@pytest.mark.slow
 def test_sample_with_an_alter(world):
     tell_all(world, "altered-delete", ["commit.queue:sent:crash:1", "commit.follow:after:crash:1"])
 

@@ -79,6 +79,7 @@ def test_matrix_of_the_only_dry_run(pair, role, kind):
     tell_all(pair, story, faults_of(visited_by(pair, story, (role,)), kind))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "removal", ["DELETE FROM {} ON CLUSTER 'all' WHERE k > 0", "TRUNCATE TABLE {} ON CLUSTER 'all'"]
 )

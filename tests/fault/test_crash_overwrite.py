@@ -144,11 +144,13 @@ def test_sample(world, engine_name, store_name, second):
     tell_all(world, "overwrite", faults + sample_of(visits, steps))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
 def test_sample_of_drops(world, engine_name, store_name, second):
     tell_all(world, "drops", ["write.record:after:crash:4", "commit.attach:sent:crash:1", "commit.seal:after:crash:1"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
 def test_sample_with_an_alter(world, engine_name, store_name, second):
     tell_all(world, "altered", ["convert.record:sent:crash:1", "commit.replace:sent:crash:1"])

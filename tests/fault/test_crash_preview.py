@@ -95,6 +95,7 @@ def visits(world, engine_name, store_name):  # noqa: F811
         yield {story: visited_by(world, story, (engine_name, store_name)) for story in world.stories}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "sqlite")])
 def test_sample(world, visits, engine_name, store_name):  # noqa: F811
     assert_visited(visits["preview"], OF_VIEWS)

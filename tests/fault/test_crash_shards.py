@@ -55,6 +55,7 @@ def test_matrix(pair, engine_name, role, story, kind):
     tell_all(pair, story, faults_of(visited_by(pair, story, (engine_name, role)), kind))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,role", [("25.8", "owner")])
 @pytest.mark.parametrize("prepared", [False, True])
 def test_a_second_rollback_waits_while_the_first_reads_the_branches(pair, prepared):

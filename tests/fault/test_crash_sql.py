@@ -156,6 +156,7 @@ def test_sample_of_a_claim(life, engine):
         assert keys(engine, table) == [1], fault
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["commit.decide:sent:crash:1", "commit.decide:after:lost:1"])
 def test_sample_of_many_claims(engine, lab, home, fault):
     """ZooKeeper gets them in several requests."""

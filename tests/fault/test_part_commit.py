@@ -116,6 +116,7 @@ def test_part_commit(replicas, settings, mode, then):
     story.check()
 
 
+@pytest.mark.slow
 def test_first_part_of_a_table(replicas):
     """Nothing was in ZooKeeper's lists before: that what is not there was never added is known all the same."""
     ask_less(replicas)

@@ -192,6 +192,7 @@ def load(cluster, source, lab, home, n_nodes):
     shards.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("n_nodes", [pytest.param(1, marks=pytest.mark.slow), 2])
 def test_killed_before_each_step(load, n_nodes):
     """Over two shards, only before the steps that one node lacks, and around the decision."""

@@ -88,6 +88,7 @@ def contents(folder):
     return {path: path.is_file() and path.read_bytes() for path in folder.rglob("*")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file,ours,newer", [("format", "2", "3"), ("journal", "format 2", "format 3")])
 def test_a_newer_format(engine, store, home, file, ours, newer):
     half = Half(engine, store, home, fault="commit.decide:after")

@@ -6,7 +6,7 @@ import pytest
 from soak_together import cluster, headline, played
 
 
-@pytest.mark.parametrize("engine_name,seed", [("25.8", 24), ("26.12", 17)])
+@pytest.mark.parametrize("engine_name,seed", [pytest.param("25.8", 24, marks=pytest.mark.slow), ("26.12", 17)])
 def test_seed(home, engine_name, seed):
     with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed, strikes=2) as one:
         print(headline(one.ledger.counts))
@@ -14,6 +14,7 @@ def test_seed(home, engine_name, seed):
         assert one.ledger.counts["ALTERs"] and one.ledger.counts["kills"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_check_names_a_lost_and_a_doubled_row(home, engine_name):
     """After a third seed, on two replicas. Both rows are of one batch, so every count stays right."""

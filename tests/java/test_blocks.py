@@ -64,6 +64,7 @@ def test_same_values(blocks, engine, node):
     blocks([engine], node, "everyType", "defaults")
 
 
+@pytest.mark.slow
 def test_refusals_and_changes(blocks, engine, node):
     methods = ["dictionaries", "onlyRows", "badRows", "repeated", "changedTables"]
     blocks([engine], node, *methods, other=node.url.replace("127.0.0.1", "localhost"))

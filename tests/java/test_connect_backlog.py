@@ -59,6 +59,7 @@ def commit(task):
     raise AssertionError(status)
 
 
+@pytest.mark.slow
 def test_one_transaction_has_more_records_than_fit_into_the_buffer(engine, node, connect, table):
     task = start(connect, node, SMALL)
     for first in range(0, 3000, 500):

@@ -145,6 +145,7 @@ def mirror(session, engine, node, tmp_path):
     return Mirror(session, engine, node, tmp_path, sink__settings__optimize_on_insert=0, **UPDATES)
 
 
+@pytest.mark.slow
 def test_changes_at_other_subtasks(mirror, session, tmp_path):
     """It begins with one subtask, which needs no shuffle, and must get one all the same."""
     mirror.start(1)
@@ -165,6 +166,7 @@ def test_fewer_subtasks(mirror, session, tmp_path):
     assert mirror.is_equal()
 
 
+@pytest.mark.slow
 def test_a_checkpoint_without_the_shuffle(mirror, session, tmp_path):
     """Flink's own setting gives the graph of 0.7.0. A start without state then gets the shuffle."""
     mirror.start(2, {"table.exec.sink.keyed-shuffle": "NONE"})
@@ -225,6 +227,7 @@ def test_appends_are_not_shuffled(session, engine, node, tmp_path):
     assert appends.writers() == [1]
 
 
+@pytest.mark.slow
 @in_ci_on(OLDEST)
 def test_a_data_stream_must_be_keyed(classes, flink, version, engine, node):
     table = engine.make("t", "n Int64, version UInt64", "ENGINE = MergeTree ORDER BY n")
@@ -239,6 +242,7 @@ def test_a_data_stream_must_be_keyed(classes, flink, version, engine, node):
     assert engine.count(table) == 30
 
 
+@pytest.mark.slow
 @in_ci_on(NEWEST)
 def test_unaligned_checkpoints(mirror, session, tmp_path):
     """As a CDC source does, this one sends updates when a checkpoint has passed its snapshot. The sink is slower."""
@@ -259,6 +263,7 @@ def test_unaligned_checkpoints(mirror, session, tmp_path):
     assert mirror.is_equal()
 
 
+@pytest.mark.slow
 @in_ci_on(OLDEST)
 def test_a_view_that_comes_later(mirror, session, engine):
     mirror.start(1)

@@ -170,6 +170,7 @@ def test_kafka(engine, node, sql, broker, feed):
     assert engine.rows(f"SELECT count(), uniqExact(n), sum(n) FROM {engine.table('t')}") == [["20000", "20000", str(sum(range(20_000)))]]
 
 
+@pytest.mark.slow
 def test_updates(engine, node, sql):
     """The README's example. Then the rows of a later job replace those of the earlier one, and a table that replaces by another key is refused."""
     section = (JAVA / "flink" / "README.md").read_text().split("### Updates and deletes")[1]

@@ -72,6 +72,7 @@ def test_a_load_that_is_interrupted_while_it_commits(site: Site) -> None:
     site.gets(job, range(200))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way_out", ["commit", "rollback", "option"])
 def test_a_start_without_state(site: Site, way_out: str) -> None:
     read = site.write(range(100))
@@ -89,6 +90,7 @@ def test_a_start_without_state(site: Site, way_out: str) -> None:
     site.gets(site.stream(**({"sink.unclaimed-rows": "rollback"} if way_out == "option" else {})), range(200))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sink", [{}, {"sink.parallelism": "1"}], ids=["chained", "apart"])
 def test_a_changed_query(site: Site, sink: dict[str, str]) -> None:
     """The source keeps its state, and the sink does not. The option is not for a source that has state."""
@@ -102,6 +104,7 @@ def test_a_changed_query(site: Site, sink: dict[str, str]) -> None:
     site.gets(site.stream({**CHECKPOINTS, **state, "parallelism.default": "3"}, **sink), range(200))
 
 
+@pytest.mark.slow
 def test_corrections_beside_a_stream(site: Site) -> None:
     site.write(range(100))
     job = site.stream()
@@ -134,6 +137,7 @@ def test_a_correction_of_a_mirror(site: Site) -> None:
     assert value() == [["9"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, CHECKPOINTS], ids=["plain", "checkpoints"])
 def test_two_loads_at_once(site: Site, settings: dict[str, str]) -> None:
     site.write(range(100))
@@ -162,6 +166,7 @@ def test_an_old_savepoint_beside_its_job(site: Site) -> None:
     assert job.failures() == []
 
 
+@pytest.mark.slow
 def test_a_savepoint_after_other_jobs(site: Site) -> None:
     """The proof of its last commit outlives a correction, but not a stream that has started without state."""
     read = site.write(range(100))
@@ -188,6 +193,7 @@ def test_a_savepoint_after_other_jobs(site: Site) -> None:
     site.gets(site.stream(state, **one, **{"sink.restore-older": "allow"}), range(300))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize(
     ("damage", "repair", "error"),

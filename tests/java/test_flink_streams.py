@@ -34,6 +34,7 @@ def test_one_node(streams, engine, node, version):
     assert Client(node.url).list(unfinished=1).ok()["transactions"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_many_tables(streams, engine, node, version):

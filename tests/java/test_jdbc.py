@@ -15,6 +15,7 @@ def nothing_open(node):
     assert Client(node.url).list(unfinished=1).ok()["transactions"] == []
 
 
+@pytest.mark.slow
 def test_readme(engine, node, jars, flink):
     orders = engine.make("orders", "id Int64, name String", "ENGINE = MergeTree ORDER BY id")
     items = engine.make("items", "id Int64, name String, n Int64", "ENGINE = MergeTree ORDER BY id")

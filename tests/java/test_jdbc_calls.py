@@ -21,6 +21,7 @@ CALLS = ("start", "join", "prepare", "commit", "commit_one", "rollback", "forget
 HEURISTICS = {"XA_OK": "", "XA_HEURRB": "rolled_back", "XA_HEURMIX": "mixed", "XA_HEURHAZ": "hazard"}
 
 
+@pytest.mark.slow
 def test_local_transactions(calls, secured_node):
     node = secured_node(idle_timeout_ms=6000)
     cases = "stateLasts beginsWithTheFirstWrite irreversibleStatements logins expressions abortsHaveReasons"
@@ -54,6 +55,7 @@ def test_each_option_of_a_transaction_is_a_property(calls, engine, secured_node)
     nothing_open(node)
 
 
+@pytest.mark.slow
 def test_bound_values(calls, node):
     output = calls(node.url, "Values", "suited")
     assert int(re.search(r"^stored: (\d+)", output, re.M)[1]) >= 60
@@ -139,6 +141,7 @@ def test_row_binary_writer(calls, engine, secured_node, case):
     nothing_open(node)
 
 
+@pytest.mark.slow
 def test_large_batches_as_blocks(calls, engine, secured_node):
     def alter():
         engine.query(f"ALTER TABLE {engine.table('large')} DROP COLUMN c0, ADD COLUMN c0 LowCardinality(String)")

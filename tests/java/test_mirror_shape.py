@@ -39,6 +39,7 @@ def test_a_column_outside_the_key(engine, node, sql, clauses):
     assert engine.rows(f"SELECT id, v FROM {table} FINAL WHERE made = '2024-01-01'") == [["1", "2"]]
 
 
+@pytest.mark.slow
 def test_the_targets_of_views(engine, node, sql):
     engine.make("t", COLUMNS, f"ENGINE = {REPLACING} PARTITION BY id % 2 ORDER BY id")
     make_view(engine, "history", "MergeTree ORDER BY made")

@@ -33,6 +33,7 @@ def sizes(node):
     return [record["rows"] for record in sorted(records, key=lambda record: record["sink_number"])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
 def test_flink(flink, classes, engine, proxy, slow_node, tmp_path, version):

@@ -101,8 +101,10 @@ contract_tests() {
             tests/lib/contract "$engine" "${clickhouse[@]}" &
         pids+=($!)
     done
-    /usr/bin/python3 -B tests/lib/servers.py --zookeeper -- tests/lib/contract stores "${stores[@]}" &
-    pids+=($!)
+    if [[ $this_tier != contract-26.12 ]]; then # contract-25.8 has them
+        /usr/bin/python3 -B tests/lib/servers.py --zookeeper -- tests/lib/contract stores "${stores[@]}" &
+        pids+=($!)
+    fi
     for pid in "${pids[@]}"; do
         wait "$pid" || rc=1
     done

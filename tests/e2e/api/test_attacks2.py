@@ -74,6 +74,7 @@ TARGETS = ("/", "/x", "/x/", "//", "/?", "/play", "/replicas_status", "/v1x", "h
 METHODS = ("POST", "PUT", "GET", "HEAD", "DELETE", "OPTIONS", "PATCH")
 
 
+@pytest.mark.slow
 def test_another_path_or_method_does_not_reach_the_table(engine, node, client, table, xid):
     client.begin(xid).ok(201)
     through = []

@@ -542,6 +542,7 @@ def test_an_insert_is_a_transaction_of_its_own(engine, implicit, table):
     ask(implicit.url, body=f"CREATE TABLE {engine.table('u')} (a UInt8) ENGINE = Memory").ok()
 
 
+@pytest.mark.slow
 def test_an_insert_of_any_size_is_atomic(engine, implicit, table):
     """Two blocks are in ClickHouse when the bad row comes."""
     body = rows(0, 1_500_000) + b"bad\trow\n"

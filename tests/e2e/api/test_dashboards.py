@@ -16,6 +16,7 @@ def form(**fields):
     return {"headers": {"Content-Type": "multipart/form-data; boundary=B"}, "body": "".join(parts) + "--B--\r\n"}
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_python(engine, node):
     """The driver sends large parameters as a form."""
@@ -26,6 +27,7 @@ def test_python(engine, node):
         assert ask(url, user=name, **form(query="SELECT 1")).ok().body == b"1\n"
 
 
+@pytest.mark.slow
 def test_java(engine, node):
     program = CLIENTS / "reader" / "Dashboard.java"
     check_driver(["java", "-cp", f"{java_client()}/target/dependency/*", program], engine, node)

@@ -176,6 +176,7 @@ WIDE = {
 }
 
 
+@pytest.mark.slow
 def test_no_table_for_a_user_who_could_mutate_only_there(serve, start_node):
     def outcomes(server, advised):
         own = "GRANT SELECT, INSERT ON dbleak.*", "GRANT SELECT, INSERT ON chxa_s_by_{}.*"
@@ -262,6 +263,7 @@ KEYS = (
 )
 
 
+@pytest.mark.slow
 def test_a_seal_changes_no_part(serve, start_node):
     engine = serve("leaks", BEN + ANN)
     client = Client(start_node(engine, "sqlite").url, headers={"X-ClickHouse-User": "ann"})
@@ -442,6 +444,7 @@ ACCOUNTS = "".join(with_policy(f"no_{table}", table, condition) for table, condi
 ACCOUNTS += "".join(with_policy(name, *policy) for name, policy in HARMLESS.items())
 
 
+@pytest.mark.slow
 def test_a_policy_on_a_system_table_refuses_writes(serve, start_node):
     engine = serve("blinded", ANN + ACCOUNTS)
     engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")

@@ -73,6 +73,7 @@ def requests_to(method, pattern, params):
                 yield from ((f"{path}?{query}".rstrip("?"), body) for body in bodies)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("may_write", [False, True])
 @pytest.mark.sample(1)
 def test_no_route_tells_a_stranger(engine, node, ida, eve, planted, may_write):  # noqa: F811

@@ -187,6 +187,7 @@ def test_alike_transactions_are_ended_together(engine, client, page, browser):
     assert "Nothing is in doubt." in browser.text()
 
 
+@pytest.mark.slow
 @once
 def test_forms_that_no_page_sends(engine, client, node):
     table = engine.make("clicks", COLUMNS, DEFINITION)

@@ -37,6 +37,7 @@ def test_a_sink_commits_in_its_order(engine, node, client, table, page, browser,
     assert engine.rows(f"SELECT v FROM {table} FINAL") == [["12"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["page", "tool"])
 def test_none_passes_a_blocked_commit(engine, node, client, table, page, browser, way):  # noqa: F811
     prepare_values(client, table, [9])
@@ -61,6 +62,7 @@ def test_blocked_commits_go_on_in_their_order(engine, client, table):
     assert engine.rows(f"SELECT v FROM {table} FINAL") == [["4"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["page", "tool"])
 def test_none_passes_one_that_was_not_named(engine, node, client, table, page, browser, way):  # noqa: F811
     prepare_values(client, table, [1, 2, 3])
@@ -102,6 +104,7 @@ def test_a_command_takes_no_other_job(engine, node, client, table, page):  # noq
     assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [["0"], ["1"]]
 
 
+@pytest.mark.slow
 def test_values_change_only_on_request(engine, client, table, page, browser):  # noqa: F811
     client.prepared("x", table, b"1\t5\n2\t500000\n3\t500000\n")
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN v UInt16")
@@ -140,6 +143,7 @@ def test_which_values_fit(engine, node, client, old, new, fits, misfits):
     assert engine.count(table) == 2
 
 
+@pytest.mark.slow
 def test_a_value_on_another_shard(shards):
     tool = Operator(shards.nodes[0].url)
     shards.client.prepared("x", shards.make("t", "k UInt8, v Int32"), b"0\t1\n1\t500000\n")
@@ -190,6 +194,7 @@ def test_a_long_condition_is_cut(engine, node, table):
     assert "toString(v) = 'üüü" in removal and removal.endswith("…") and len(removal) < 400
 
 
+@pytest.mark.slow
 def test_a_condition_on_shards(shards):
     admin, tool = Client(shards.nodes[0].url, headers=ADMIN), Operator(shards.nodes[1].url)
     shards.make("t", "k UInt32")
@@ -199,6 +204,7 @@ def test_a_condition_on_shards(shards):
     assert len(lines) == 2 and all(tool.shown(line["xid"])["removes"].endswith("where k < 3") for line in lines)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command, question, answer",
     [("rollback x", "Type the id", "x"), ("commit x y", r"(?s)y: its commit removes all rows.*Type yes", "yes")],
@@ -296,6 +302,7 @@ def test_rows_that_were_given_up(engine, node, client, table, page, browser):  #
     assert all("all its rows were given up" in text for text in texts) and engine.count(table) == 0
 
 
+@pytest.mark.slow
 def test_no_button_retries_a_superseded_run(engine, node, table, page, browser):  # noqa: F811
     admin, other = Client(node.url, headers=ADMIN), engine.make("other", COLUMNS, DEFINITION)
     for xid, rows in ("old", b"1\t1\n"), ("new", b"1\t2\n"):

@@ -107,6 +107,7 @@ def test_each_is_offered_what_they_may_do(start, visit, browser):  # noqa: F811
     assert shards.counts("t_local") == [1, 0]
 
 
+@pytest.mark.slow
 def test_a_retry_names_who_pressed_it(start, visit, browser):  # noqa: F811
     shards, table = start(commit_retry_ms=600_000)
     ann = Client(shards.nodes[0].url, headers=login("ann"))
@@ -139,6 +140,7 @@ def test_an_old_run_that_nobody_has_asked_for(start, visit):
     assert shards.engines[0].rows(f"SELECT v FROM {table}") == [["5"]]
 
 
+@pytest.mark.slow
 def test_a_copy_that_is_given_up_costs_no_rows(start, visit, browser):  # noqa: F811
     shards, _ = start()
     (one, two), table = shards.nodes, shards.table("r")
@@ -249,6 +251,7 @@ def test_a_backlog_on_two_nodes_behind_a_balancer(start, start_balancer, visit, 
     clients[1].rollback("open").ok()
 
 
+@pytest.mark.slow
 def test_results_come_one_by_one(start, visit, browser):  # noqa: F811
     shards, table = start(wait_ms_default=60_000)
     client = shards.client

@@ -17,6 +17,7 @@ COLUMNS, DEFINITION = "k UInt32, v Int32", "ENGINE = MergeTree ORDER BY k"
 ADMIN = {"X-ClickHouse-User": "admin"}
 
 
+@pytest.mark.slow
 def test_an_operator_converts_once(engine, node, client, table, page, browser):  # noqa: F811
     admin, tool = Client(node.url, headers=ADMIN), Operator(node.url)
     admin.prepared("x", table, b"1\t5\n2\t6\n")

@@ -47,6 +47,7 @@ def assert_updated(shards):
     assert shards.engines[0].value(f"SELECT countIf(v = 2) FROM {shards.table('t')} FINAL") == str(N_UPDATES)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @parallel
 @pytest.mark.parametrize(
@@ -68,6 +69,7 @@ def test_a_batch(shards, bodies, name, login, clause):
     assert_updated(shards)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("name", ["t_local", "t"])
@@ -78,6 +80,7 @@ def test_a_body_that_a_client_has_joined(shards, bodies, name):
     assert_updated(shards)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("name", ["t_local", "t"])
@@ -107,6 +110,7 @@ def add_view(shards):
     shards.servers[0].query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}")
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @parallel
 @pytest.mark.parametrize("login", ["free", "default"])
@@ -178,6 +182,7 @@ def test_an_account_that_may_not_have_one_thread(start_shards):
     assert (engine.count(plain), engine.count(latest)) == (1, 0)
 
 
+@pytest.mark.slow
 @parallel
 def test_a_load_that_is_converted(shards, bodies):
     tool, table = Tool(shards.nodes[0].url), f"{shards.database}.t_local"

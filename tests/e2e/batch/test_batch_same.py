@@ -168,6 +168,7 @@ def test_writes_whose_order_does_not_matter_stay_in_their_batches(engine, client
     assert (engine.count(both), engine.value(f"SELECT sum(n) FROM {sums}")) == (6, "3")
 
 
+@pytest.mark.slow
 def test_aggregates_are_those_of_separate_inserts(only_26, engine, client, xid):
     simple = "v SimpleAggregateFunction({}, UInt64)".format
     cases = [

@@ -93,6 +93,7 @@ def test_sql_and_the_native_port(engine, start_native):  # noqa: F811
     twins.same("SELECT k, v FROM @t FINAL")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_each_shard_merges_by_its_own_limit(start_shards, xid):
     shards = start_shards(each={0: {"parts_per_partition_max": LIMIT}, 1: {"parts_per_partition_max": LIMIT - 1}})

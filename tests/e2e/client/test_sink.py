@@ -157,6 +157,7 @@ class Killer(threading.Thread):
         self.node.start()
 
 
+@pytest.mark.slow
 def test_killed_with_its_server(job):
     """chxad dies, too."""
     places = count_places(job)

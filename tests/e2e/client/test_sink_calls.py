@@ -319,6 +319,7 @@ def test_the_target_is_altered(engine, client, make):
     assert numbers(engine, sink) == [4, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_two_nodes(lab, engine, start_node, start_writer):
     """Prepared at one node, restored through the other; each start stays at one node."""

@@ -48,6 +48,7 @@ def parts_in_lost(engine):
     return len(list((engine.roots()[0] / "chxa" / "lost").glob("*/[0-9]*")))
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_retired_view_and_its_undrop(engine, node, client, xid, live):
     client.prepared(xid, live, b"1\t1\n")
@@ -83,6 +84,7 @@ def test_a_view_with_an_inner_table(engine, client, xid, live):
     assert f"view {engine.database}.own," in assert_committed(engine, client, xid)["reason"]
 
 
+@pytest.mark.slow
 def test_an_operator_converts_the_rest(engine, client, xid, live):
     client.prepared(xid, live, b"1\t1\n")
     run(engine, RETIRE + "; ALTER TABLE {db}.e MODIFY COLUMN v Int8")
@@ -101,6 +103,7 @@ def test_it_is_retired_after_the_conversion(engine, start_node, xid, live):
         assert client.get(f"{xid}:converted")["causes"] == ["view_dropped"]
 
 
+@pytest.mark.slow
 def test_an_overwrite_of_the_views(engine, node, live):
     client = days.deleter(node.url)
     engine.query(f"INSERT INTO {live} VALUES (7, 7), (8, 8)")
@@ -110,6 +113,7 @@ def test_an_overwrite_of_the_views(engine, node, live):
     assert_committed(engine, client, xid)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "away,back",
@@ -130,6 +134,7 @@ def test_without_proof_the_commit_waits(engine, client, xid, live, away, back):
     assert assert_committed(engine, client, xid)["causes"] == [] and engine.count(engine.table("d")) == 1
 
 
+@pytest.mark.slow
 def test_a_view_that_the_record_does_not_name(engine, client, xid, live):
     """The record names only the first views of a table."""
     names = [f"{'a' * 120}{number}" for number in range(2)]
@@ -143,6 +148,7 @@ def test_a_view_that_the_record_does_not_name(engine, client, xid, live):
     assert engine.count(engine.table("d")) == 3
 
 
+@pytest.mark.slow
 def test_a_table_that_the_client_has_written_too(engine, client, xid, live):
     client.written(xid, live, b"1\t1\n")
     client.write(xid, f"INSERT INTO {engine.table('d')} VALUES (2)").ok()
@@ -152,6 +158,7 @@ def test_a_table_that_the_client_has_written_too(engine, client, xid, live):
     assert engine.count(live) == 0
 
 
+@pytest.mark.slow
 def test_shards(shards):
     table = shards.make("e", "k UInt8")
     shards.query_all("CREATE MATERIALIZED VIEW {db}.mv ENGINE = MergeTree ORDER BY k AS SELECT k FROM {db}.e_local")
@@ -161,6 +168,7 @@ def test_shards(shards):
     assert shards.counts("e_local") == [1, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("then", ["repaired", "dropped everywhere"])
 def test_a_view_is_dropped_on_one_replica(start_shards, then):

@@ -191,6 +191,7 @@ def test_unchanged_tables_are_checked_together(engine, start_node):
     job.client.rollback(xid).ok()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("tables", "most"), [(12, 10), pytest.param(270, 256, marks=pytest.mark.slow)])
 def test_more_tables_than_scratch_tables(engine, start_node, tables, most):
     job = WideJob(engine, start_node, tables, scratch_tables_max=most)

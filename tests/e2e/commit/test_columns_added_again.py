@@ -65,6 +65,7 @@ def test_it_is_refused_before_the_prepare(engine, client, xid):
         assert REASON in answer.fails("SCHEMA_CHANGED").error["message"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clause", CLAUSES)
 def test_a_delete_without_new_rows(engine, node, xid, clause):
     table, client = make(engine, clause), days.deleter(node.url)

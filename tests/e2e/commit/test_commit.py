@@ -124,6 +124,7 @@ def test_sound_tables_are_finished(engine, client, xid):
     assert counts(engine, TABLES) == [2, 2, 2] and engine.staged() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.own_account

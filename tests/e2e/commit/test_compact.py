@@ -39,6 +39,7 @@ def assert_clean(engine, client):
     assert client.request("GET", "/v1/fsck").ok()["findings"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.all_engines
 def test_each_partition_gets_one_part(engine, client):
     table, copy = make(engine, "t", days=(1,)), make(engine, "copy", "ReplicatedMergeTree", days=(1,))

@@ -153,6 +153,7 @@ def test_a_kept_scratch_table_needs_the_grant_too(tenants, xid):
     assert "GRANT SELECT, INSERT" in kept.write(xid).error["message"]
 
 
+@pytest.mark.slow
 def test_jobs_that_share_their_queries(kept, engine):
     def checkpoint(job):
         kept.client.prepared(f"job-{job}", kept.here, ROW)

@@ -84,6 +84,7 @@ def test_they_begin_unless_they_are_stopped(engine, start):
     until(lambda: parts(engine, plain) < before + N_PARTS, "a commit right after a wake got none")
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="25.3")
 def test_a_stop_right_before_the_wake_holds(engine, start):
     late, other = engine.make("late", COLUMNS, PLAIN), engine.make("other", COLUMNS, PLAIN)

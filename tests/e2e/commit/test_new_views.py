@@ -98,6 +98,7 @@ def test_the_first_view_is_in_another_database(engine, client, xid, database):
         run(engine, "DROP DATABASE {db}_more")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_each_insert_is_repeated_in_its_turn_and_with_its_settings(engine, client, xid):
     if not versions.is_whole(engine.server.version):
@@ -153,6 +154,7 @@ ORDERED = {  # the engine of `latest`, and the query of its view before and afte
 }
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "order,way_out", [("by the engine", "convert"), ("by the engine", "write again"), ("by the query", "convert")]
@@ -227,6 +229,7 @@ def test_the_views_behind_a_summing_table_and_behind_an_altered_view(engine, cli
     assert {name: values(engine, name) for name in expected} == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("select", [TIMES_TEN, "SELECT k, v FROM {db}.t"], ids=["other", "twin"])
 def test_a_table_of_a_new_view_and_an_unchanged_one(engine, client, xid, select):
     client.prepared(xid, make(engine), b"3\t3\n")
@@ -309,6 +312,7 @@ def test_a_view_that_cannot_take_the_rows(engine, client, xid):
     assert [values(engine, name) for name in ("t", "d")] == [[1, 3], [1, 3]]
 
 
+@pytest.mark.slow
 def test_an_operators_conversion_feeds_the_views_too(engine, client, xid):
     client.prepared(xid, make(engine), b"3\t3\n")
     run(engine, f"ALTER TABLE {{db}}.t MODIFY COLUMN v Int8; {NEW}.t")
@@ -317,6 +321,7 @@ def test_an_operators_conversion_feeds_the_views_too(engine, client, xid):
     assert [values(engine, name) for name in ("t", "d", "new")] == [[1, 3], [1, 3], [101, 103]]
 
 
+@pytest.mark.slow
 def test_a_reload_runs_again(engine, node):
     table, client = make(engine), days.deleter(node.url)
     xid = days.staged(client, table, "all", b"3\t3\n", views="overwrite")
@@ -352,6 +357,7 @@ def test_a_view_that_is_altered_and_altered_back_before_the_prepare(engine, clie
     assert "materialized view" in client.prepare(xid).fails("SCHEMA_CHANGED").error["message"]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["MergeTree", "SummingMergeTree"])
 def test_shards(shards, kind):
@@ -369,6 +375,7 @@ def test_shards(shards, kind):
     assert [values(engine, "t_local") for engine in shards.engines] == [[2], [3]]
 
 
+@pytest.mark.slow
 def test_only_another_shard_has_the_new_view(shards):
     shards.client.prepared("x", shards.make("t", "k UInt8, v Int32"), b"2\t2\n3\t3\n")
     run(shards.engines[1], f"{NEW}.t_local")
@@ -395,6 +402,7 @@ def test_a_view_is_dropped_and_another_one_is_new(engine, client, xid):
     assert [values(engine, name) for name in ("t", "d", "new")] == [[1, 3], [1, 3], [101, 103]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["mv", "other"])
 def test_a_view_and_its_table_give_way_to_new_ones(engine, client, xid, name):
     client.prepared(xid, make(engine), b"3\t3\n")

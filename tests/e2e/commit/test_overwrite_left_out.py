@@ -28,6 +28,7 @@ def make(engine, node, default, key, column, bucket, view_key):
     return twins
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("partition", "case"),

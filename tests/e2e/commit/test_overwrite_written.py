@@ -78,6 +78,7 @@ def test_later_writes_and_views(engine, client, fields):
     assert stored(engine, behind) == [(1, 1, -1), (2, 1, 1), (3, 1, 0)]
 
 
+@pytest.mark.slow
 def test_in_sql_and_on_the_native_port(engine, start_native):  # noqa: F811
     node = start_native(implicit_transactions="true")
     tables = [make(engine, name) for name in ("a", "b", "c")]

@@ -63,6 +63,7 @@ def test_quorum_of_the_begin(client, pair, xid, batch):
     pair.holds_up(client, xid)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", ["written", "prepared"])
 def test_quorum_of_the_commit(client, pair, xid, verb):
     getattr(client, verb)(xid, INSERT.format(pair.here), ROW)

@@ -56,6 +56,7 @@ def test_xa(engine, node, pair):
     assert engine.count(pair.there) == 3
 
 
+@pytest.mark.slow
 def test_the_tool(engine, node, client, pair, xid):
     tool = Tool(node.url)
     client.prepared(xid, INSERT.format(pair.here), ROW)

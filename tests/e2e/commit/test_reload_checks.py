@@ -25,6 +25,7 @@ def add_view(engine, source, name="daily", where="1"):
     return table
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["chxa_overwrite = '1'", "chxa_delete = 'day = 1'"])
@@ -46,6 +47,7 @@ def test_an_empty_source_in_sql(engine, node, removal):
     assert held(engine, table) == old(2, 3)
 
 
+@pytest.mark.slow
 def test_statements_work_as_in_clickhouse_unless_they_ask(engine, node):
     table, session = make(engine, "t"), Session(node, user="admin")
     daily = add_view(engine, table)
@@ -60,6 +62,7 @@ def test_statements_work_as_in_clickhouse_unless_they_ask(engine, node):
     assert held(engine, daily) == old(1) | {(1, 1): 1}
 
 
+@pytest.mark.slow
 def test_rest_and_a_restart(engine, node):
     table, other, admin = make(engine, "t"), make(engine, "other"), deleter(node.url)
     xid = staged(admin, table, "1,2", rows(1, 1), allow_empty=None)
@@ -88,6 +91,7 @@ def lagging(engine, admin, condition):
     return here, xid
 
 
+@pytest.mark.slow
 def test_a_replica_that_lacks_the_matching_rows(engine, node):
     admin = deleter(node.url)
     here, xid = lagging(engine, admin, "day = 1")
@@ -117,6 +121,7 @@ def test_the_old_rows_of_a_view_alone_count(engine, node):
     assert held(engine, daily) == old(1)
 
 
+@pytest.mark.slow
 def test_a_view_that_gets_no_rows(engine, node):
     table, session = make(engine, "t"), Session(node, user="admin")
     daily = add_view(engine, table, where="k > 50")
@@ -143,6 +148,7 @@ def expect_late_rows(admin, xid):
     admin.rollback(xid).ok()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("removal", ["overwrite", "delete"])
 def test_rows_that_arrive_after_the_prepare(engine, node, removal):
     table, admin = make(engine, "t", days=(2,)), deleter(node.url)
@@ -166,6 +172,7 @@ def test_a_partition_whose_rows_are_all_deleted(engine, node):
     assert set(held(engine, table)) == set(old(2, 3))
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("begin_with", ["BEGIN", "BEGIN TRANSACTION SETTINGS chxa_batch = 1"])
 def test_views(engine, node, begin_with):
@@ -183,6 +190,7 @@ def test_views(engine, node, begin_with):
     assert [held(engine, table), held(engine, daily)] == [{(1, 4): 1} | old(2, 3), {(1, 2): 1, (1, 4): 1}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_on_shards(start_shards):
     """Only the other shard has rows, and only there does the view get any."""
@@ -214,6 +222,7 @@ def test_on_shards(start_shards):
     assert held(engine, daily) == {(2, 0): 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_other_shard_lags_or_gets_rows_late(start_shards):
     shards = start_shards()

@@ -64,6 +64,7 @@ def test_a_disk_that_went_back_is_noticed(engine, table, node, client, xid):
     assert engine.count(table) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("goes_back", [False, True])
 def test_a_node_that_was_stopped_notices_it_by_itself(engine, table, node, client, xid, goes_back):
     client.begin(xid).ok(201)
@@ -132,6 +133,7 @@ def test_a_list_keeps_exactly_its_writes(engine, table, node, client, xid):
     assert client.request("GET", "/v1/fsck").ok()["findings"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_after_a_failed_prepare_with_a_list_only_that_list_will_do(engine, table, node, client, xid):
     client.begin(xid).ok(201)

@@ -17,6 +17,7 @@ def rows(first, count, days=3):
     ).encode()
 
 
+@pytest.mark.slow
 @pytest.mark.all_pairs
 def test_nothing_before_everything_after(engine, client, xid):
     table = engine.make("t", COLUMNS, BY_DAY)

@@ -53,6 +53,7 @@ def test_a_copy_on_a_new_volume_does_not_count_until_it_is_made_again(pair):  # 
     commits_without_its_owner(pair)
 
 
+@pytest.mark.slow
 def test_a_copy_that_loses_one_file_is_made_again(pair):  # noqa: F811
     old = pair.prepared("x")["copy"]["id"]
     next((pair[1].engine.roots()[0] / "chxa" / f"t-{old}").glob("*/data.bin")).unlink()

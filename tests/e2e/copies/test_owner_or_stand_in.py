@@ -333,6 +333,7 @@ def test_each_cause_and_action_has_a_story():
     assert DIFFERENCES.keys() <= STORIES.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.parametrize("engine_name", ["25.8"])

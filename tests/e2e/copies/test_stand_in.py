@@ -17,6 +17,7 @@ def bury(shards, place):
     return other
 
 
+@pytest.mark.slow
 @on_25
 def test_a_recover_completes_without_the_owner(shards):
     owner = shards.client

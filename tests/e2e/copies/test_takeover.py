@@ -102,6 +102,7 @@ def test_a_replica_that_is_dropped_before_the_offer_costs_no_row(pair):  # noqa:
     pair.is_clean(1)
 
 
+@pytest.mark.slow
 def test_parts_that_arrive_merged_release_the_copy(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     other.engine.query("SYSTEM STOP FETCHES")
@@ -117,6 +118,7 @@ def test_parts_that_arrive_merged_release_the_copy(pair):  # noqa: F811
     pair.is_clean(1)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["lost", "wakes after the drop", "returns"])
 def test_an_owner_that_dies_while_it_attaches(start_machines, fate):
@@ -368,6 +370,7 @@ def test_the_wait_for_a_quorum_is_shown_while_its_owner_is_away(start_machines):
     assert machines.shards.counts("t_local") == [2, 2, 2]
 
 
+@pytest.mark.slow
 def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]

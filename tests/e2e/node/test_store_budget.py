@@ -25,6 +25,7 @@ def committed(node, *statements, xid=None):
     return session
 
 
+@pytest.mark.slow
 def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, start_node):
     table = engine.make("t", "k UInt64", PLAIN)
     node = start_node(engine, "zookeeper", store_bytes_budget="2MB", sink_retention_ms=1000)
@@ -103,6 +104,7 @@ def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start
     assert client.get(again.xid).ok()["repeats"]["writes"][0]["earlier"] == job.xid
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("token", [False, True])
 def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_node, token):

@@ -19,6 +19,7 @@ from tool import Tool
 WAYS = pytest.mark.parametrize("way", ["python", "file", "pipe"])
 
 
+@pytest.mark.slow
 @WAYS
 @pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.sample(1)
@@ -36,6 +37,7 @@ def test_each_way_to_remove_the_day(job, way, definition):
         daily.then(*steps).fails_until_freed()
 
 
+@pytest.mark.slow
 @WAYS
 @pytest.mark.sample(1)
 def test_rows_that_are_left(job, way):
@@ -86,6 +88,7 @@ def test_a_ttl(job, engine, rule, is_added):
     assert "deleted" not in daily.stores([])
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
 def test_an_overwrite_whose_rows_are_gone(engine, node, definition):
@@ -242,6 +245,7 @@ def test_on_shards(start_shards, tmp_path, way):
 # ---- the recipes ----
 
 
+@pytest.mark.slow
 def test_the_recipes_for_daily_jobs(engine, node):
     table = engine.make("orders", COLUMNS, "ENGINE = MergeTree PARTITION BY day ORDER BY id")
     engine.query(f"INSERT INTO {table} VALUES ('2100-12-24', 1)")

@@ -23,6 +23,7 @@ def reload(node, table, partitions, data=b"", views=None, **options):
         txn.raw_insert(table, None, data, fmt="TSV")
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_the_tool(engine, node, client):
     table = make(engine, "t", "ReplicatedMergeTree")
@@ -46,6 +47,7 @@ def test_the_tool(engine, node, client):
     assert held(engine, table) == {(2, 2): 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_python(engine, node, batch):
     table, client = make(engine, "t"), connect(node.url, engine, username="admin")
@@ -77,6 +79,7 @@ def test_python(engine, node, batch):
     assert held(engine, table) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_one_of_two_tables_gets_no_rows(engine, node, batch):
     full, other = make(engine, "full", "ReplicatedMergeTree"), make(engine, "other")
@@ -104,6 +107,7 @@ def test_one_of_two_tables_gets_no_rows(engine, node, batch):
     assert [held(engine, full), held(engine, other)] == [{(day, 1): 1 for day in (1, 2, 3)}, {(3, 1): 1}]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_day_without_refunds(engine, node):
     orders, refunds = make(engine, "orders", "ReplicatedMergeTree"), make(engine, "refunds", days=(2,))
@@ -139,6 +143,7 @@ def test_a_worker_knows_what_may_be_empty(engine, node):
     assert held(engine, table) == old(2, 3)
 
 
+@pytest.mark.slow
 def test_a_delete_asks_about_views(engine, node):
     table, daily, client = make(engine, "t"), make(engine, "daily"), chxa.Node(node.url, user="admin")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {daily} AS SELECT * FROM {table}")

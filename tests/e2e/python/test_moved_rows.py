@@ -27,6 +27,7 @@ def is_kept(daily, caplog):
     return "deleted" not in daily.stores() + caplog.text
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("way", ["python", "file"])
 @pytest.mark.parametrize("columns", [COLUMNS, STAMPED], ids=["bare", "stamped"])
@@ -52,6 +53,7 @@ def test_rows_in_other_parts(job, engine, caplog, way, columns, definition):
     daily.then("TRUNCATE TABLE {t}", OTHER_DAY).fails_until_freed()
 
 
+@pytest.mark.slow
 def test_rows_that_were_replaced_or_changed(job, engine, caplog):
     daily, copy = job("file").then(OTHER_DAY, "DELETE FROM {t} WHERE id = 10"), engine.table("copy")
     daily.then(f"INSERT INTO {{t}} VALUES ('{DAY}', 11)", "DELETE FROM {t} WHERE id < 10")

@@ -21,6 +21,7 @@ class Oops(Exception):
     pass
 
 
+@pytest.mark.slow
 def test_commits_at_the_end_and_leaves_the_client_alone(shop, client):
     headers, params = dict(shop.client.headers), dict(shop.client.params)
     with chxa.transaction(shop.client, "day-1") as txn:
@@ -78,6 +79,7 @@ def test_after_an_exception_only_the_next_run_counts(shop, client, kind):
     assert shop.numbers() == [2, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("batch", [False, True])
 def test_after_a_success_nothing_is_loaded_and_other_rows_are_reported(shop, client, batch):
@@ -146,6 +148,7 @@ def test_a_newer_run_fences_the_older(shop):
     assert shop.numbers() == [2]
 
 
+@pytest.mark.slow
 def test_runs_at_once_load_once(shop, engine, node):
     clients = [connect(node.url, engine) for _ in range(4)]
 

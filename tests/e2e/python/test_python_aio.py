@@ -25,6 +25,7 @@ def row(number):
     return [[number, f"row {number}"]]
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_tasks_share_a_transaction(shop, engine, node):
     async def script(client):

@@ -16,6 +16,7 @@ def table(engine):
     return engine.make("p", "id UInt32, e Enum8('a' = 1)", kind)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [WIDER, "MODIFY COLUMN e Enum8('a' = 1, 'b' = 2)"])
 @pytest.mark.parametrize("end", ["prepare", "commit"])
 def test_a_replay_under_other_types(engine, node, table, change, end):

@@ -152,6 +152,7 @@ def test_parameters_without_a_client(engine, ida, node, cents):
     assert cents() == [1, 2, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["plain", "worker", "asyncio"])
 def test_queries_run_in_the_session(engine, ida, node, client, cents, way):
     """A lasting table has the name of the temporary one, and no rows."""

@@ -51,6 +51,7 @@ def test_after_a_kill_the_rows_of_one_run_are_there_once(shop, engine, client, t
     assert client.list(unfinished=1).ok()["transactions"] == []
 
 
+@pytest.mark.slow
 def test_a_killed_sink_continues_at_its_offsets(shop, engine, tap):
     tapped = connect(tap.url, engine)
 
@@ -68,6 +69,7 @@ def test_a_killed_sink_continues_at_its_offsets(shop, engine, tap):
     assert place > 30 and shop.numbers() == list(range(chxa.Sink(shop.client, "job").offsets))
 
 
+@pytest.mark.slow
 def test_a_cut_connection_is_retried(shop, engine, tap):
     tapped, expected = connect(tap.url, engine), []
     for place in itertools.count(0, STEP):

@@ -170,6 +170,7 @@ def words(rows=MANY, first=0):
     return library("pyarrow").table({"id": ids, "word": [f"word {n}" for n in ids]})
 
 
+@pytest.mark.slow
 def test_many_blocks_and_wide_dictionaries(engine, node, formats, monkeypatch):
     table = words(140_000)
     table = table.append_column("text", table["word"]).append_column("label", table["word"].dictionary_encode())
@@ -293,6 +294,7 @@ def load(client, *name, first=0, **options):
     return txn
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_named_load_is_replayed(engine, node, formats, batch):
     table, client = engine.make("t", f"id UInt32, word {LOW}", PLAIN), connect(node.url, engine)

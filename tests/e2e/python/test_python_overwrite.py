@@ -11,6 +11,7 @@ from python_package import PACKAGE, chxa, connect, engine_name, library, store_n
 errors = chxa.errors
 
 
+@pytest.mark.slow
 def test_the_daily_job_of_the_page(engine, node):
     table = engine.make("orders", "day Date, amount UInt64", "ENGINE = MergeTree PARTITION BY day ORDER BY amount")
     engine.query(f"INSERT INTO {table} VALUES ('2026-12-24', 1), ('2026-12-25', 2)")

@@ -58,6 +58,7 @@ def row(number):
     return [[number, f"row {number}"]]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_each_way_to_query(shop, engine, node):
     client = shop.client
@@ -127,6 +128,7 @@ def test_after_the_prepare_and_in_an_audit(shop, engine):
         assert shop.client.command(f"SELECT count() FROM {new} WHERE n NOT IN (SELECT n FROM orders)") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_statements_that_run_at_once(shop, engine, node, batch):
     """They cannot see the changes, so they may read only other tables."""

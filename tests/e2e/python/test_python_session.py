@@ -69,6 +69,7 @@ def insert(txn):
     txn.raw_insert("t", insert_block="1,NA\n", fmt="CSV")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 def test_a_reload_follows_use_and_set(twins, way):
     for remove in (lambda txn: txn.overwrite("t", [1]), lambda txn: txn.delete("t", "day = 1")):

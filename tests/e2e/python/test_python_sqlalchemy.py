@@ -20,6 +20,7 @@ def write(shop, connection, numbers):
         shop.frame(numbers).to_sql(table, connection, if_exists="append", index=False, chunksize=2)
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 def test_a_block_is_all_or_nothing(shop, pool, client):
     with pool.begin() as connection:

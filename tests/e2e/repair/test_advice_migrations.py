@@ -60,6 +60,7 @@ def paste(operator, command):
     subprocess.run(["/bin/sh", "-c", command], env=environment, stdin=subprocess.DEVNULL, check=True)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @each_kind
 def test_a_rebuilt_table(engine, client, operator, kind):

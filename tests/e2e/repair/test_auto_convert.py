@@ -303,6 +303,7 @@ def test_copies(pair):  # noqa: F811
         assert_clean(pair[place].engine, pair[place].client)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [

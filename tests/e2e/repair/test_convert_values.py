@@ -59,6 +59,7 @@ def test_a_value_from_an_ephemeral_column(only_26, engine, client, xid, kind, co
     assert converted(engine, client, xid, table, "b, m, twice") == [["7", "5", "10"]] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ttl", ["", " TTL toDate('2100-01-01') + k"], ids=["another type", "a new TTL"])
 def test_a_value_that_cannot_be_computed_again(engine, client, xid, ttl):
     if ttl and engine.is_old:

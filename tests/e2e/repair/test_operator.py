@@ -137,6 +137,7 @@ def test_discard_all(engine, table, client, xid):
     clear_lost(engine)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicated", [False, True])
 def test_discard_what_clickhouse_refuses(engine, client, xid, replicated):
     """One part is damaged: it is given up, and the others are attached."""
@@ -355,6 +356,7 @@ def test_abandon_a_decided_commit(pair, xid):
     assert replay["replay"] is True and replay["heuristic"] == "hazard"
 
 
+@pytest.mark.slow
 def test_abandoned_while_the_owner_sleeps(pair, xid):
     """It wakes with all of it in memory, and obeys without a restart."""
     engine, node, one, two = pair
@@ -481,6 +483,7 @@ def test_fsck_finds_nothing(engine, table, client, xid):
     assert answer["truncated"] is False
 
 
+@pytest.mark.slow
 @pytest.mark.all_pairs
 def test_fsck_finds_what_is_wrong(engine, table, client, xid):
     """Each thing that can be out of order, made by hand."""

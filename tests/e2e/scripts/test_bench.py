@@ -26,6 +26,7 @@ def test_every_comparison(tmp_path):
         assert cell["theirs"] is None or min(cell["ours"] + cell["theirs"]) > 0, cell
 
 
+@pytest.mark.slow
 def test_page_holds_what_was_measured(tmp_path):
     docs = servers.ROOT / "deploy" / "docs"
     page = tmp_path / "measurements.md"
@@ -36,6 +37,7 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
+@pytest.mark.slow
 def test_page_holds_the_speeds_on_public_tables(tmp_path):
     docs = servers.ROOT / "deploy" / "docs"
     page = tmp_path / "measurements.md"
@@ -46,6 +48,7 @@ def test_page_holds_the_speeds_on_public_tables(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suite", ["flink", "slow-flink", "connect", "spark"])
 def test_page_holds_what_the_connectors_measured(tmp_path, suite):
     docs = servers.ROOT / "deploy" / "docs"

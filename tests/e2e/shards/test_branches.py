@@ -137,6 +137,7 @@ def test_a_root_and_its_branch(shards):
     assert shards.counts("t_local") == [3, 5]
 
 
+@pytest.mark.slow
 def test_only_operators_may_speak_for_a_root(start_shards):
     ann = (
         "<ann><password>a</password><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>"
@@ -154,6 +155,7 @@ def test_only_operators_may_speak_for_a_root(start_shards):
     shards.client.commit("x").ok()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_every_shard_is_checked_before_the_decision(shards):
     owner = shards.client
@@ -188,6 +190,7 @@ def test_a_discard_at_the_root_reaches_the_branch(shards, rows, outcome, counts)
     assert shards.counts("t_local") == counts
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("altered", [(0, 1), (0,), (1,)])
 def test_a_conversion_at_the_root_reaches_the_branch(shards, altered):
@@ -257,6 +260,7 @@ def test_a_member_that_is_down(shards):
     owner.forget("undone").ok()
 
 
+@pytest.mark.slow
 def test_an_id_is_freed_right_after_its_rollback(shards):
     for _ in range(10):
         shards.client.written("x", shards.table("t"), BOTH)
@@ -396,6 +400,7 @@ def test_a_full_shard_holds_the_prepare_back(shards):
     assert shards.counts("full_local") == [3, 4]
 
 
+@pytest.mark.slow
 def test_root_and_branch_are_restored_after_a_lost_store(shards):
     owner, member = shards.clients
     branch = branch_of(owner.prepared("x", shards.table("t"), BOTH))

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """`compact` over a Distributed table: each shard merges its own shares."""
 
+import pytest
+
 from days import COLUMNS, LAYOUT, begin, held, insert, rows
 from rest import until
 
 
+@pytest.mark.slow
 def test_each_shard_gets_one_part_for_each_partition(shards):
     client, table = shards.client, shards.make("t", COLUMNS, LAYOUT, engine="ReplacingMergeTree")
     shards.make("copy", COLUMNS, LAYOUT, key="k + 1")

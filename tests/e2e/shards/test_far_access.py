@@ -41,6 +41,7 @@ def needs_users():
     versions.skip_unless_users(versions.CHOSEN)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 def test_a_node_that_gives_no_answer(start_shards):
     shards = start_shards(users=USERS)

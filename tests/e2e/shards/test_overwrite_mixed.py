@@ -78,6 +78,7 @@ def test_rows_that_came_through_another_server(shards, case):
     assert held(shards.engines[0], tables[-1]) == {(1, 1): 3, (2, 2): 3}
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("kinds", [("shared", "shared"), ("Null", "shared"), ("own", "own")], ids="-".join)
 def test_tables_that_are_replicated_alike(shards, kinds):
@@ -88,6 +89,7 @@ def test_tables_that_are_replicated_alike(shards, kinds):
     until(lambda: held(shards.engines[1], target) == ({(2, 1): 3} if "shared" in kinds else old(2)))
 
 
+@pytest.mark.slow
 def test_a_view_with_a_table_of_its_own(shards):
     (source,) = chain(shards, "shared")
     shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.v ENGINE = MergeTree {LAYOUT} AS SELECT * FROM {source}")
@@ -124,6 +126,7 @@ def test_a_replica_without_a_node(shards, kind):
     assert ("views=overwrite cannot see a server" in shards.nodes[0].log_tail(100)) == (kind == "own")
 
 
+@pytest.mark.slow
 def test_a_view_that_only_another_server_has(shards):
     source, _ = chain(shards, "shared", "shared")
     there = shards.engines[1]
@@ -149,6 +152,7 @@ def test_a_cluster_that_leaves_out_a_source(shards, kind):
     until(lambda: [held(engine, target) for engine in shards.engines] == [old(1)] * 2)
 
 
+@pytest.mark.slow
 def test_a_source_that_has_views_only_on_another_server(shards):
     (source,) = chain(shards, "shared")
     there = shards.engines[1]

@@ -130,6 +130,7 @@ def test_commits_through_one_node_have_one_order(shards, engine_name):
     assert len({(1, 1), (1, 4), (1, 5)} & set(here)) == 1
 
 
+@pytest.mark.slow
 def test_queued_rows_go_if_they_are_flushed_first(shards):
     table, engine = make(shards, "t"), shards.engines[0]
     engine.query(f"SYSTEM STOP DISTRIBUTED SENDS {table}")
@@ -168,6 +169,7 @@ def test_the_shards_must_be_partitioned_alike(shards):
         assert shards.counts(f"alike{number}_local") == [2, 1]
 
 
+@pytest.mark.slow
 def test_written_keeps_two_clusters_apart(shards):
     client, near, far = shards.client, make(shards, "t", cluster="first"), shards.table("far")
     shards.query_all(f"CREATE TABLE {far} AS {near} ENGINE = Distributed('last', {shards.database}, 't_local')")
@@ -215,6 +217,7 @@ def test_one_replicated_table_behind_two_nodes(shards):
     assert in_one() == {(1, 1): 3} and held_by(shards, "t") == [{(1, 1): n, **old(2, 3)} for n in (2, 1)]
 
 
+@pytest.mark.slow
 def test_another_source_on_one_shard(shards):
     table, sums, other = (make(shards, name) for name in ("t", "sums", "other"))
     shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.sums_local AS SELECT * FROM {db}.t_local")

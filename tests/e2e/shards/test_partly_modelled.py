@@ -15,6 +15,7 @@ TYPED = "t String DEFAULT toTypeName(getSettingOrDefault('SQL_n', 0))"
 STRING = "Set it to the string '5'"
 
 
+@pytest.mark.slow
 @whole
 def test_a_custom_setting_that_is_no_string(engine, node):
     table, (plain, fed) = engine.table("t"), (engine.make(name, "k UInt8", PLAIN) for name in ("plain", "fed"))
@@ -45,6 +46,7 @@ def test_a_custom_setting_that_only_a_shard_reads(start_shards):
     assert shards.query_all("SELECT t FROM {db}.t_local") == ["", "String"]
 
 
+@pytest.mark.slow
 @whole
 def test_a_clusters_user_that_the_shard_does_not_list(start_shards):
     shards = start_shards(users=BOSS)

@@ -162,6 +162,7 @@ def test_a_random_key(twins):
 # ---- columns ----
 
 
+@pytest.mark.slow
 def test_each_table_has_its_own_defaults(twins):
     twins(
         key="x",
@@ -193,6 +194,7 @@ CONVERSIONS = [
 ]
 
 
+@pytest.mark.slow
 def test_no_shard_converts_times_in_the_session_zone(only_26, twins):
     zone = {"body": f"1\t{NIGHT}\n2\t{NIGHT}\n".encode(), "session_timezone": "Asia/Tokyo"}
     for ours, theirs in (("DateTime", "Date"), ("String", "DateTime"), ("DateTime", "String")):
@@ -249,6 +251,7 @@ def test_insert_select(twins):
 # ---- views ----
 
 
+@pytest.mark.slow
 def test_views_on_shards_write_to_other_shards(twins):
     loaded = twins(*SUMS, view("t", "gd")).load()
     assert all(loaded.same()) and all(loaded.same(MERGED))
@@ -262,6 +265,7 @@ def test_views(twins, into, source, to):
     loaded.same(MERGED)
 
 
+@pytest.mark.slow
 def test_a_null_table_feeds_the_shards(twins):
     source = f"CREATE TABLE @source ({KS}) ENGINE = Null"
     views = [
@@ -297,6 +301,7 @@ def test_views_can_be_skipped_on_the_shards(shards, twins):
     assert sum(map(len, loaded.read("SELECT * FROM @t"))) == 240 and loaded.read(MERGED) == [[], []]
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_aliases(twins):
     loaded = twins()
@@ -363,6 +368,7 @@ def test_replicas_that_get_the_rows_each(shards, twins):
 # ---- refusals ----
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_tables_that_are_refused(shards, twins):
     twins(key="").both_refuse("TARGET_UNSUPPORTED", "2 shards and no sharding key")
@@ -384,6 +390,7 @@ def test_tables_that_are_refused(shards, twins):
         odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
 
 
+@pytest.mark.slow
 def test_settings_that_are_refused(only_26, twins):
     loaded = twins()
     for name in ("insert_shard_id", "insert_distributed_one_random_shard", "insert_allow_materialized_columns"):
@@ -405,6 +412,7 @@ def cached(twins):
         twins.load(statement)
 
 
+@pytest.mark.slow
 def test_a_cached_table_is_altered(shards, twins):
     def selects():
         return sum(shards.client.metrics('clickhouse_statements_total\\{kind="(?:select|other)"'))
@@ -438,6 +446,7 @@ def changed_before_the_prepare(twins, change, words):
     twins.same()
 
 
+@pytest.mark.slow
 def test_a_changed_key(twins):
     loaded = twins(*FEED)
     again = ("DROP TABLE @d", tables(key="k + 1")[1])

@@ -146,6 +146,7 @@ ON_THE_SOURCE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("case", ON_THE_SOURCE)
 def test_a_policy_on_the_source(twins, case):
@@ -280,6 +281,7 @@ ADMINISTRATORS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("definer", ["owner", None])
 def test_an_administrators_settings(twins, definer):
     select = "SELECT tenant AS a, tenant AS b, sum(amount) AS n FROM ev GROUP BY toDate(ts), tenant"
@@ -297,6 +299,7 @@ EFFECTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("setting", EFFECTS)
 @pytest.mark.parametrize("twins", [{"access_cache_ms": 0}], ids=["uncached"], indirect=True)
@@ -393,6 +396,7 @@ def test_the_advice_of_a_refusal_ends_it(twins):
     follow("dim", "exempt the account", "chxa")
 
 
+@pytest.mark.slow
 def test_a_definer_adds_no_statement(start_shards, xid):
     twins = Twins(start_shards, access_cache_ms=600_000)
     client = Client(twins.shards.nodes[0].url, headers={"X-ClickHouse-User": "loader"})

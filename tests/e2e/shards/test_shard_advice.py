@@ -40,6 +40,7 @@ def test_a_refused_convert_is_in_the_answer(shards):
     assert "shard 2 (node n2)" in done.err and "nothing to convert" in done.err, done
 
 
+@pytest.mark.slow
 def test_a_wait_has_the_reason_of_the_branch(shards):
     client, sick = shards.client, shards.servers[1]
     client.prepared("x", shards.make("t", "k UInt64", engine="ReplicatedMergeTree"), ROWS)

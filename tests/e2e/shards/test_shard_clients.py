@@ -28,6 +28,7 @@ def check(shards, count, name="t"):
     assert found == [str(list(range(shard, count, 2))).replace(" ", "") for shard in (0, 1)]
 
 
+@pytest.mark.slow
 def test_clickhouses_interface(start_shards):
     shards = start_shards(implicit_transactions="true")
     url, insert = shards.nodes[0].url, f"INSERT INTO {make(shards)} FORMAT TSV"

@@ -24,6 +24,7 @@ def test_shards(start_shards, only_26):
     assert (shards.counts("t_local"), shards.counts("plain_local")) == ([1, 1], [4, 4])
 
 
+@pytest.mark.slow
 def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
     shards = start_shards(2, 1)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
@@ -40,6 +41,7 @@ def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
     assert shards.counts("t_local") == [2, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_an_insert_that_overlaps_on_shards(start_shards, only_26):
     """Even keys go to one shard. Older servers compare each partition, and newer ones all that a shard gets."""
@@ -68,6 +70,7 @@ def test_an_insert_that_overlaps_on_shards(start_shards, only_26):
     assert not outcomes[0] and outcomes[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 1", "DELETE FROM {} WHERE k < 4"])
 def test_one_insert_of_a_job_is_loaded_again_on_shards(start_shards, only_26, removal):
     shards = start_shards(2, 1)
@@ -82,6 +85,7 @@ def test_one_insert_of_a_job_is_loaded_again_on_shards(start_shards, only_26, re
     assert (shards.counts("t_local"), shards.counts("other_local")) == ([2, 2], [1, 1])
 
 
+@pytest.mark.slow
 def test_a_retry_with_a_token_on_shards(start_shards, only_26):
     """The shards have staged the repeat before it is dropped."""
     shards = start_shards(2, 1)
@@ -124,6 +128,7 @@ def test_a_distributed_table_over_another(start_shards, only_26):
     assert shards.counts("t_local") == [1, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("rows", ["(1), (2)", "(1)", "(2)"], ids=["both", "second", "first"])
@@ -140,6 +145,7 @@ def test_a_token_at_the_node_of_another_shard(start_shards, only_26, rows):
     assert sum(shards.counts("t_local")) == rows.count("(")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("removal", ["TRUNCATE TABLE {}", "DELETE FROM {} WHERE k > 2"])
 def test_files_of_one_partition_are_loaded_again(start_shards, only_26, removal):
     """The rows of the first file prove nothing about the others."""
@@ -157,6 +163,7 @@ def test_files_of_one_partition_are_loaded_again(start_shards, only_26, removal)
     assert shards.counts("t_local") == [3, 3]
 
 
+@pytest.mark.slow
 def test_a_token_with_other_rows_on_shards(start_shards, only_26):
     shards = start_shards(2, 1)
     table = shards.make("t", "k UInt32, r UInt64", engine="ReplicatedMergeTree")
@@ -167,6 +174,7 @@ def test_a_token_with_other_rows_on_shards(start_shards, only_26):
     assert shards.counts("t_local") == [1, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_a_default_of_the_distributed_table(start_shards, only_26):
     """The shards hash the rows before they add a MATERIALIZED column, or if they run the query, a DEFAULT."""
@@ -192,6 +200,7 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
         job.run("BEGIN", others.replace(": 1}", ": 3}"), "COMMIT")
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_another_name_of_a_table_that_changes_its_rows(start_shards, only_26):
     shards = start_shards(2, 1)
@@ -212,6 +221,7 @@ def test_another_name_of_a_table_that_changes_its_rows(start_shards, only_26):
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_the_same_rows_under_another_name(start_shards, only_26):
     """The first shard stores the even keys."""
@@ -228,6 +238,7 @@ def test_the_same_rows_under_another_name(start_shards, only_26):
         shards.query_all("TRUNCATE TABLE {db}.t_local")
 
 
+@pytest.mark.slow
 def test_local_inserts_are_judged_one_by_one(start_shards, only_26):
     shards = start_shards(2, 1)
     table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
@@ -244,6 +255,7 @@ def test_local_inserts_are_judged_one_by_one(start_shards, only_26):
         shards.query_all("TRUNCATE TABLE {db}.t_local")
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_a_token_that_fills_one_more_partition(start_shards, only_26):
     shards = start_shards(2, 1)

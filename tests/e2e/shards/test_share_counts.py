@@ -19,6 +19,7 @@ STATES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", ["", "0, "], ids=["new", "of an old server"])
 @pytest.mark.sample(1)
 def test_aggregate_states(shards, version):

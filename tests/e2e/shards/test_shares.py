@@ -38,6 +38,7 @@ def refuse_sevens(shards, place):
     )
 
 
+@pytest.mark.slow
 def test_the_own_shard_needs_no_other_node_and_no_zookeeper(shards, start_node, xid):
     own, far = shards.make("t", COLUMNS, cluster="first"), shards.make("far", COLUMNS)
     shards.nodes[0].stop()
@@ -89,6 +90,7 @@ def test_a_repeated_write_counts_once_with_a_random_key(shards, xid):
     assert client.metrics("write_rows_total") == [200] and shards.clients[1].metrics("write_rows_total") == [0]
 
 
+@pytest.mark.slow
 def test_a_missing_shard_is_named_and_fails_only_the_writes_that_need_it(shards, xid):
     table = shards.make("t", COLUMNS)
     client = shards.client
@@ -128,6 +130,7 @@ def test_members_forward_what_their_views_make_under_the_same_root(start_shards,
     assert_settled(shards)
 
 
+@pytest.mark.slow
 def test_a_loop_of_views_ends_at_the_hop_limit(shards, xid):
     table = shards.make("t", COLUMNS)
     add_view(shards, "t_local", "t", "SELECT k + 1 AS k, v")
@@ -156,6 +159,7 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.sample(1)
 @pytest.mark.usefixtures("only_26")
@@ -241,6 +245,7 @@ def test_a_members_limit_refuses_the_write_and_keeps_the_earlier_ones(start_shar
     assert shards.counts("t_local") == [accepted, accepted] == [3, 3]
 
 
+@pytest.mark.slow
 def test_clickhouses_interface_and_implicit_transactions(start_shards):
     shards = start_shards(implicit_transactions="true")
     table = shards.make("t", COLUMNS)
@@ -294,6 +299,7 @@ def test_a_write_that_waits_for_a_member_is_cancelled(start_shards, xid, end, co
     assert_settled(shards)
 
 
+@pytest.mark.slow
 def test_a_prepare_waits_for_a_stream_and_its_shares(shards, xid):
     table = shards.make("t", COLUMNS)
     shards.make("by_v", COLUMNS, key="v")

@@ -32,6 +32,7 @@ def tables(engine):
     return table, source, copies
 
 
+@pytest.mark.slow
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("place", ["URL", "session"])
 @pytest.mark.parametrize("name", SETTINGS)

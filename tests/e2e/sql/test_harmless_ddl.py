@@ -19,6 +19,7 @@ def job(engine, start_native, port):
     return Job(start_native(), port, engine.database, user="keeper")
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @ports
 def test_a_loader_creates_its_tables(engine, job):
@@ -36,6 +37,7 @@ def test_a_loader_creates_its_tables(engine, job):
     assert held == [["1", "2"]] * 3 + [["3"]]
 
 
+@pytest.mark.slow
 @ports
 def test_a_refusal_speaks_of_its_statement(engine, job):
     job.run(f"CREATE TABLE t {PLAIN}", "CREATE TABLE copy AS t", "BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")

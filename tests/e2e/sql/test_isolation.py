@@ -46,6 +46,7 @@ def test_dirty_read(accounts):
     assert accounts.rows() == [(1, 110), (2, 100)]
 
 
+@pytest.mark.slow
 def test_lost_update(accounts):
     add(accounts.one, 1, 10)
     add(accounts.other, 1, 5)

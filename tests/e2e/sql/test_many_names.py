@@ -55,6 +55,7 @@ def test_the_last_name_counts(job: Job, kind: str) -> None:
     assert ids(job) == ["3"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", ["(7), " * 100_000, "(7 /* a /* nested */ comment */), "], ids=["long", "comment"])
 def test_a_subquery_in_values_that_chxad_cannot_search(job: Job, before: str) -> None:
     begin = "BEGIN", "INSERT INTO stage VALUES (5)"

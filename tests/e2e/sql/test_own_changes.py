@@ -47,6 +47,7 @@ def test_an_insert_that_reads_its_own_table(engine, node, port: str) -> None:
     assert job.select("SELECT d FROM t ORDER BY d") == ["1", "2", "3", "3", "4"]
 
 
+@pytest.mark.slow
 @ports
 @pytest.mark.both_pairs
 def test_a_read_through_a_function(engine, node, port: str) -> None:
@@ -60,6 +61,7 @@ def test_a_read_through_a_function(engine, node, port: str) -> None:
     assert job.select("SELECT v FROM sums ORDER BY d") == ["3", "2", "3"]
 
 
+@pytest.mark.slow
 def test_a_repeated_statement_asks_again_only_after_a_change(engine, node, start_node) -> None:
     recorder = Recorder(engine.server.http_port)
     node.stop()

@@ -122,6 +122,7 @@ def names(engine, start_node) -> Iterator[Names]:
     engine.query(f"DROP DATABASE {engine.database}_other")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_temporary", [False, True], ids=["lasting", "temporary"])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_drawn_queries(names: Names, seed: int, has_temporary: bool) -> None:
@@ -164,6 +165,7 @@ def test_a_name_behind_in_means_the_table_of_its_query(names: Names) -> None:
     assert not names.verdicts([("SELECT id FROM #.u WHERE id NOT IN u", {})])["wrong"]
 
 
+@pytest.mark.slow
 def test_usual_queries_run_and_hidden_tables_do_not(names: Names) -> None:
     verdicts = names.verdicts([*((query, {}) for query in USUAL), *HIDDEN])
     assert not verdicts["wrong"]

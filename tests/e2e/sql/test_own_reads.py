@@ -110,6 +110,7 @@ def test_a_job(twins: Twins, name: str, entrance: str) -> None:
     twins.compare()
 
 
+@pytest.mark.slow
 def test_a_subquery_in_values(twins: Twins) -> None:
     job = twins.job().run("BEGIN")
     twins.run(job, NEW, "INSERT INTO marks VALUES ((SELECT max(id) FROM t)), (7)")
@@ -119,6 +120,7 @@ def test_a_subquery_in_values(twins: Twins) -> None:
     twins.compare()
 
 
+@pytest.mark.slow
 def test_an_overwrite_reads_the_old_rows_of_its_own_table(twins: Twins) -> None:
     job = twins.job().run("BEGIN", "INSERT INTO marks VALUES (1)")
     for ending in "IN", "NOT IN":
@@ -133,6 +135,7 @@ def test_an_overwrite_reads_the_old_rows_of_its_own_table(twins: Twins) -> None:
     assert job.select(IDS) == ["3", "22"]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_repeat_is_read_once(twins: Twins) -> None:
     """The second run's first INSERT is dropped at the commit."""
@@ -145,6 +148,7 @@ def test_a_repeat_is_read_once(twins: Twins) -> None:
     assert job.select(IDS) == list("1234567")
 
 
+@pytest.mark.slow
 def test_a_repeat_of_a_job_that_commits_between_two_reads(twins: Twins) -> None:
     first, second = (twins.job().run("BEGIN", NEW) for _ in range(2))
     assert second.select(IDS) == list("12345")

@@ -98,6 +98,7 @@ ENGINES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("definition", ENGINES.values(), ids=ENGINES)
 @pytest.mark.sample(2)
 def test_each_read_has_the_staged_rows_behind_the_committed_ones(twins, definition):
@@ -122,6 +123,7 @@ REMOVALS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("removals", REMOVALS.values(), ids=REMOVALS)
 @pytest.mark.sample(2)
 def test_a_removal_spares_the_staged_rows(twins, removals):
@@ -231,6 +233,7 @@ def assert_refused(session, query, why, number=NOT_IMPLEMENTED, **settings):
     session.send(f"{query} SETTINGS {WAY_OUT}", **settings).ok()
 
 
+@pytest.mark.slow
 def test_what_links_cannot_show_is_refused(twins):
     settings = "SETTINGS enable_block_number_column = 1, enable_block_offset_column = 1"
     definition = f"ReplicatedMergeTree({{path}}) PARTITION BY d ORDER BY k {settings}"

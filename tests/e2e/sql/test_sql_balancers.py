@@ -88,6 +88,7 @@ def test_statements_at_another_node(start_replicas, implicit):
     assert both.stored() == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.slow
 def test_jobs_that_share_a_session_id(start_replicas):
     both = start_replicas()
     numbers, expected = itertools.count(1), []
@@ -102,6 +103,7 @@ def test_jobs_that_share_a_session_id(start_replicas):
     assert both.stored() == expected
 
 
+@pytest.mark.slow
 def test_a_node_stops_or_starts_between_two_inserts(start_replicas):
     both = start_replicas()
     here, there, table = both.here, both.there, both.table
@@ -118,6 +120,7 @@ def test_a_node_stops_or_starts_between_two_inserts(start_replicas):
     assert both.stored() == [1]
 
 
+@pytest.mark.slow
 def test_a_session_returns_to_a_node_that_was_stopped(start_replicas):
     both = start_replicas(forward="true")
     table, (first, second) = both.table, both.nodes
@@ -164,6 +167,7 @@ def test_a_begin_of_which_a_node_has_not_heard(start_replicas):
     assert both.stored() == [1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_a_begin_beside_a_node_that_ends(start_replicas, how):
     both = start_replicas()
@@ -215,6 +219,7 @@ def test_a_script_that_goes_on_after_errors_behind_round_robin(start_replicas, s
     assert both.stored() == []
 
 
+@pytest.mark.slow
 @each_balancer
 def test_the_configurations_of_the_manual(start_replicas, start_balancer, kind, home):
     both = start_replicas(forward="true")
@@ -243,6 +248,7 @@ def test_the_configurations_of_the_manual(start_replicas, start_balancer, kind, 
     assert both.stored()[-3:] == [1000000, 2000000, 3000000]
 
 
+@pytest.mark.slow
 def test_the_limits_of_nginx_are_named(engine, start_node, start_balancer, home):
     node = start_node(engine, "sqlite", forward="true")
     table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")

@@ -15,6 +15,7 @@ SYNTAX_ERROR, TOO_MANY = 62, 202
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
+@pytest.mark.slow
 def test_one_user_cannot_take_all_sessions(engine, start_node, table):
     node = start_node(engine, "sqlite", sessions_per_user_max=2)
     prepared, first, second, third = (Session(node) for _ in range(4))

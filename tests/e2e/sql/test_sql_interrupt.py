@@ -136,6 +136,7 @@ for key in range(3):
 """
 
 
+@pytest.mark.slow
 def test_a_source_that_fails_in_clickhouse_connect(engine, node, table):
     subprocess.run([python_client() / "venv" / "bin" / "python", "-c", CONNECT, node.url, table], check=True)
     assert keys(engine, table) == [0, 1, 2]

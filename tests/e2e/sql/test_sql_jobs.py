@@ -50,6 +50,7 @@ def shop(engine, start_native):
 # ---- reads of the transaction's own rows ----
 
 
+@pytest.mark.slow
 @ports
 def test_a_job_that_would_empty_its_table_fails(shop, port):
     shop.admin("CREATE VIEW shown AS SELECT * FROM stage")
@@ -90,6 +91,7 @@ LOOK_ALIKES = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_each_kind_of_read_sees_the_rows_or_is_refused(shop, batch):
     database = shop.engine.database
@@ -147,6 +149,7 @@ def test_a_job_stages_its_rows_in_a_temporary_table(engine, start_native, port, 
     assert (shop.ids(), shop.ids("stage")) == ([3, 5, 6], [5, 6, 7])
 
 
+@pytest.mark.slow
 @ports
 def test_a_temporary_table_is_no_way_around_the_transaction(shop, port):
     for statement, words in {
@@ -167,6 +170,7 @@ def test_a_temporary_table_is_no_way_around_the_transaction(shop, port):
     assert (shop.ids(), shop.ids("stage")) == (OLD, [])
 
 
+@pytest.mark.slow
 @ports
 def test_a_removal_beside_a_temporary_namesake_goes_where_it_goes_directly(shop, port):
     job = shop.job(port, user="keeper")
@@ -193,6 +197,7 @@ def test_a_script_of_clickhouse_client(shop, tmp_path):
 # ---- ALTER ----
 
 
+@pytest.mark.slow
 @ports
 def test_alter_delete_and_drop_partition(shop, port):
     job, drop = shop.job(port), "ALTER TABLE orders DROP PARTITION"
@@ -208,6 +213,7 @@ def test_alter_delete_and_drop_partition(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([5, 7], [5, 7])
 
 
+@pytest.mark.slow
 def test_a_watermark_after_a_removal(shop):
     job, insert = shop.job(), "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders)"
     job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "does not list the cluster")
@@ -228,6 +234,7 @@ PARTITIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_drop_partition_drops_what_clickhouse_does(shop):
     job = shop.job(param_day="2026-12-28")
@@ -242,6 +249,7 @@ def test_drop_partition_drops_what_clickhouse_does(shop):
     assert [shop.ids(f"t{number}") for number in range(len(PARTITIONS))] == [[], []] + [[2]] * 7
 
 
+@pytest.mark.slow
 def test_several_drops_survive_a_kill(shop):
     table = shop.engine.table("orders")
     for xid, days in ("open", "12"), ("prepared", "34"):
@@ -265,6 +273,7 @@ def test_several_drops_survive_a_kill(shop):
 REMOVALS = ("DELETE FROM orders WHERE id = 1", "ALTER TABLE orders DROP PARTITION 2", "TRUNCATE TABLE orders")
 
 
+@pytest.mark.slow
 @ports
 def test_no_row_is_removed_outside_the_transaction(shop, port):
     job = shop.job(port, user="keeper")
@@ -311,6 +320,7 @@ DDL = (
 )
 
 
+@pytest.mark.slow
 @ports
 def test_a_request_that_names_a_transaction_obeys_its_rules(shop, port):
     job, named = shop.job(port, user="keeper"), {"chxa_txn": "x"}
@@ -394,6 +404,7 @@ def test_a_token_with_the_same_rows_is_a_retry(shop, port, batch):
     assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5, 6, 7, *[7] * batch], [4, 4])
 
 
+@pytest.mark.slow
 @ports
 def test_a_job_that_relies_on_its_token_runs_once(shop, port):
     job, insert = shop.job(port, insert_deduplication_token="a"), "INSERT INTO orders VALUES"
@@ -406,6 +417,7 @@ def test_a_job_that_relies_on_its_token_runs_once(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5], [4, 4])
 
 
+@pytest.mark.slow
 def test_a_token_of_an_implicit_transaction_on_the_native_port(shop):
     job = shop.job("native")
 
@@ -426,6 +438,7 @@ def test_a_token_of_an_implicit_transaction_on_the_native_port(shop):
 # ---- one statement ----
 
 
+@pytest.mark.slow
 @ports
 def test_one_insert_asks_for_its_transaction(shop, port):
     job = shop.job(port)
@@ -450,6 +463,7 @@ def test_other_inserts_still_pass_and_limits_still_hold(engine, start_native):
     assert (reply.status, engine.count(table)) == (413, 1)
 
 
+@pytest.mark.slow
 @ports
 def test_a_token_after_a_removal(shop, port):
     job, token = shop.job(port), {"insert_deduplication_token": "a"}

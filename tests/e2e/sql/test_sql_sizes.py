@@ -13,6 +13,7 @@ def evens(count):
     return ", ".join(str(2 * number) for number in range(count))
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_long_view(engine, node, only_26):
     source, target = engine.make("t", "k UInt32", PLAIN), engine.make("odd", "k UInt32", PLAIN)

@@ -59,6 +59,7 @@ def test_compressed_bodies(engine, node, table):
             script(engine, table, sender(name))
 
 
+@pytest.mark.slow
 def test_the_url_the_body_and_what_stands_around(engine, node, table):
     session = Session(node)
 
@@ -289,12 +290,14 @@ client.command("ROLLBACK")
 """
 
 
+@pytest.mark.slow
 def test_clickhouse_connect(engine, node, table):
     python = python_client() / "venv" / "bin" / "python"
     subprocess.run([python, "-c", CONNECT, node.url, engine.database], check=True, timeout=150)
     assert keys(engine, table) == [0, 1, 2, 3, 10, 11, 12, 13]
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 def test_the_scripts_of_the_manual(engine, node):
     """As after the quickstart."""

@@ -98,6 +98,7 @@ def advice(reply: Answer) -> str:
     return reply.fails("ACCESS_DENIED").error["message"].split("To allow it: ")[1]
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_no_write_without_the_grant(shop):
     shop.run(BLIND)
@@ -160,6 +161,7 @@ def test_the_grant_may_come_from_a_role(shop):
     assert advice(shop.write("blind", 1)) == SEE
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_transactions_end_without_the_grant(shop):
     client = shop.start(access_cache_ms=0)
@@ -186,6 +188,7 @@ def test_transactions_end_without_the_grant(shop):
     assert shop.keys("t") == shop.keys("out") == [0, 1, 3]
 
 
+@pytest.mark.slow
 def test_a_copy_and_a_restore_need_no_grant(shop):
     shop.run(BLIND, place=1)
     client = shop.start()

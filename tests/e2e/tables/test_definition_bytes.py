@@ -53,6 +53,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow
 def test_bytes_that_are_not_utf_8(engine, client):
     # 24.8 cannot load a part whose serialization.json names such a column, nor one of a direct INSERT.
     dense = " SETTINGS ratio_of_defaults_for_sparse_serialization = 1" * (engine.server.version == "24.8")

@@ -66,6 +66,7 @@ def test_a_view_that_reads_hidden_tables_through_merge(shards):
     assert shards.run("SELECT arraySort(groupArray(k)) FROM {db}.out") == ["[10,11]", "[]"]
 
 
+@pytest.mark.slow
 def test_an_overwrite_keeps_the_rows_of_a_hidden_source(shards):
     shards.run(
         *(f"CREATE TABLE {name} ({COLUMNS}) ENGINE = MergeTree {LAYOUT}" for name in ("{db}.t", "{db}.out", "{hid}.t")),
@@ -80,6 +81,7 @@ def test_an_overwrite_keeps_the_rows_of_a_hidden_source(shards):
     assert shards.run("SELECT arraySort(groupArray(k)) FROM {db}.out") == ["[1,7]", "[7]"]
 
 
+@pytest.mark.slow
 def test_a_reload_that_reads_through_a_hidden_view(shards):
     make(shards, "t", engine="ReplicatedMergeTree")
     shards.run(
@@ -95,6 +97,7 @@ def test_a_reload_that_reads_through_a_hidden_view(shards):
     assert held_by(shards, "t") == [{**old(1, 2), (3, 1): 1}, old(1, 2)]
 
 
+@pytest.mark.slow
 def test_a_delete_on_a_cluster_that_reads_a_hidden_table(shards):
     """Each shard has other keys in `gone`, and only one shard's would be read."""
     make(shards, "t")

@@ -93,6 +93,7 @@ def shop(lab, engine_name, start_node):
         engine.query(f"DROP DATABASE {database} SYNC", settings={"check_table_dependencies": 0})
 
 
+@pytest.mark.slow
 def test_a_default(shop):
     shop.table(f"DEFAULT {PAY}")
     shop.denies("ann", "dictGet ON dbhr.d")
@@ -103,6 +104,7 @@ def test_a_default(shop):
     assert "GRANT dictGet ON `dbhr`.`d` TO `ann`" in report["nodes"][0]["tables"][0]["grants"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_view", [False, True])
 @pytest.mark.sample(1)
 def test_a_default_that_no_row_needs(shop, has_view):
@@ -200,6 +202,7 @@ def test_a_batch_on_the_native_port(shop):
     assert "GRANT dictGet ON " in refusal(session, f"INSERT INTO {shop.source} (k) VALUES", [(1,)]).message
 
 
+@pytest.mark.slow
 def test_a_definers_star(shop):
     shop.view(*DENIED["a star in an array"], security="DEFINER = ann")
     shop.denies("trusted", "ann")
@@ -207,6 +210,7 @@ def test_a_definers_star(shop):
     shop.stores("ann", 4)
 
 
+@pytest.mark.slow
 def test_a_default_of_a_views_table(shop):
     shop.view("SELECT * FROM {t}", f"DEFAULT {PAY}")
     shop.denies("ann", "GRANT dictGet ON")
@@ -221,6 +225,7 @@ def test_a_default_of_a_views_table(shop):
     shop.stores("ann")
 
 
+@pytest.mark.slow
 def test_only_a_reader_may_compare_other_rows_with_a_load(shop):
     for name, answers in ("inserter", ["unsure", "unsure", "gone"]), ("ann", ["kept", "gone", "gone"]):
         shop.table()

@@ -127,6 +127,7 @@ READS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read", READS)
 @pytest.mark.sample(1)
 def test_the_ways_to_read_a_table(twins, read):
@@ -187,6 +188,7 @@ def test_a_preview_is_kept_while_it_is_current(twins, client):
     assert twins.commit() == ["1 new", "2 old", "3 new", "4 next"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "overwrite, drop, names",
     [

@@ -319,6 +319,7 @@ def test_a_policy_on_another_server(start_shards, cluster):
     assert refused(reply, "MEMBER_UNAVAILABLE") and taken(here, seen) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize(
     ("read", "account"),

@@ -119,6 +119,7 @@ def test_a_rule_that_misses_nothing(engine, client, xid, kind, layout):
     client.write(xid, f"INSERT INTO {engine.table('ev')} FORMAT RowBinary", rows).ok()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [False, True])
 def test_the_views_of_a_sink_see_its_rows(engine, client, xid, batch):
     make_view(engine, "ev", "cust")

@@ -90,6 +90,7 @@ def make_chain(engine, names):
         engine.query(f"CREATE MATERIALIZED VIEW {view} TO {engine.table(target)} AS {select}")
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("step", [1, -1], ids=["head first", "tail first"])
 def test_a_view_is_tried_once(engine, node, step, only_26):
@@ -111,6 +112,7 @@ def test_a_view_is_tried_once(engine, node, step, only_26):
     assert_nothing_left(engine, node)
 
 
+@pytest.mark.slow
 def test_a_broken_view_fails_only_the_tables_before_it(engine, node, only_26):
     for name in "abcde":
         engine.make(name, COLUMNS, PLAIN)

@@ -64,6 +64,7 @@ def test_clickhouse_reads_the_names_as_they_were_typed(engine, ida, home):
     ida.manage(f"DROP USER {quoted(account)}, {quoted(writer)}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("right", ["ALTER DELETE", "TRUNCATE"])
 def test_after_a_clean_doctor_a_user_can_do_what_she_can_do_directly(engine, ida, start_node, right):
     table = engine.make("t", "k UInt8", f"ENGINE = ReplicatedMergeTree('/clean/{engine.database}', 'r') ORDER BY k")

@@ -82,20 +82,24 @@ def alter_after_the_prepare(job, removal):
     job.succeeds(*removal, expected=NEW)
 
 
+@pytest.mark.slow
 def test_an_alter_during_the_upload(job):
     alter_during_the_upload(job)
 
 
+@pytest.mark.slow
 def test_an_alter_during_the_upload_to_shards(sharded):
     alter_during_the_upload(sharded)
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 @pytest.mark.parametrize("removal", REMOVALS)
 def test_a_blocked_removal(only_26, job, removal):
     alter_after_the_prepare(job, removal)
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 @pytest.mark.parametrize("removal", REMOVALS)
 def test_a_removal_that_the_other_shard_blocks(only_26, sharded, removal):
@@ -150,6 +154,7 @@ def test_a_prepared_load_that_cannot_be_compared(job):
     job.succeeds()
 
 
+@pytest.mark.slow
 def test_a_committed_load_never_starts_over(job):
     job.run()
     for change in (ADD, WIDER):

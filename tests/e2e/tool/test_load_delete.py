@@ -34,6 +34,7 @@ def test_a_named_load_starts_over_if_others_have_changed_its_day(engine, load, c
     assert cents() == [1, 2, 10]
 
 
+@pytest.mark.slow
 def test_a_named_load_deletes_once(load, cents):
     def others_are_refused():
         for other in ((), ("--delete", "1")):

@@ -16,6 +16,7 @@ def partitions_of(document):
     return [(one["table"].split(".")[1], one["partition_id"], one["old_rows"], one["new_rows"]) for one in found]
 
 
+@pytest.mark.slow
 def test_a_day_is_loaded_again(engine, node, client, tmp_path):
     table, chxa, file = make(engine, "t"), Tool(node.url), tmp_path / "day.tsv"
     load = ("load", "-t", f"{engine.database}.t", file)

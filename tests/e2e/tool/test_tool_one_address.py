@@ -58,6 +58,7 @@ def set_aside(cluster, tool, xid):
     return second["findings"][0]["path"].rsplit("/", 1)[1]
 
 
+@pytest.mark.slow
 def test_every_command(cluster):
     tool, far = CountingTool(cluster.nodes[0].url), cluster.clients[1]
     spread, table = cluster.make("t", "k UInt32"), cluster.table("t_local")

@@ -137,6 +137,7 @@ class Held:
         return self.end(130)
 
 
+@pytest.mark.slow
 def test_a_planted_difference_fails_its_job(engine, node):
     """No other job fails, although the user has an insert_quorum that one replica cannot meet."""
     held = Held(node, b"COMMIT PREPARED", "--user", "two")
@@ -207,6 +208,7 @@ def assert_plants_reported(report, kind, node):
     assert (kind, "rollback") in having(report, "passed")
 
 
+@pytest.mark.slow
 def test_each_kind_of_fault_is_reported(engine, node):
     report = Held(planting(node.url, engine, "plain"), b"CSV\n2007").interrupt()
     assert_plants_reported(report, "plain", "n1")
@@ -216,6 +218,7 @@ def test_each_kind_of_fault_is_reported(engine, node):
 NOT_DIRECT = [{"implicit_transactions": "true"}, {"proxy": "reads"}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", NOT_DIRECT, ids=lambda settings: next(iter(settings)))
 def test_direct_statements_go_around_the_node(engine, store_of_engine, start_node, settings):
     node = start_node(engine, store_of_engine, **settings)
@@ -236,6 +239,7 @@ def test_tables_with_one_replica_need_no_quorum(engine, node, name):
     assert_nothing_left(engine, node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words, state",
     [(b"COMMIT PREPARED", "Prepared"), pytest.param(b"COMMIT", "Initialized", marks=pytest.mark.slow)],

@@ -148,6 +148,7 @@ def test_formats(engine, node):
         same_as_direct(engine, node, "skipping", table, csv, [b"1,a\n2,b\n"] * 2, [["2", "b"]] * 2)
 
 
+@pytest.mark.slow
 def test_compatibility(only_26, engine, node):
     """Single quotes in CSV were quotes until 22.7."""
     table = engine.make("t", "k UInt8, s String", PLAIN)

@@ -141,6 +141,7 @@ def test_refusals_name_the_column(engine, beas, node):
     assert engine.count(table) == 0
 
 
+@pytest.mark.slow
 def test_nothing_reads(engine, beas, node):
     """ClickHouse reads a time or a UUID by its length, and may take a quote for a part of it."""
     secret = engine.make("secret", "k UInt8", PLAIN)

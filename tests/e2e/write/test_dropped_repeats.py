@@ -69,6 +69,7 @@ def test_the_response_says_what_was_dropped(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_job_that_may_remove_what_it_has_copied_is_refused(engine, node):  # noqa: F811
     archive, inbox = engine.make("archive", "k UInt32", REPLICATED), engine.make("inbox", "k UInt32", PLAIN)
@@ -104,6 +105,7 @@ def test_a_repeat_keeps_its_overwrite(engine, node):  # noqa: F811
     assert keys(engine, table) == [1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loses", ["table", "view"])
 def test_a_reload_needs_the_repeat_of_a_direct_insert(engine, node, loses):  # noqa: F811
     table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
@@ -120,6 +122,7 @@ def test_a_reload_needs_the_repeat_of_a_direct_insert(engine, node, loses):  # n
     assert keys(engine, table) == [1]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_views_that_do_not_deduplicate_must_have_the_rows_too(engine, node):  # noqa: F811
     """A direct repeat would fill them."""
@@ -159,6 +162,7 @@ def test_its_own_inserts_move_the_window(engine, node, runs):  # noqa: F811
     assert keys(engine, staged) == keys(engine, direct)
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_repeat_that_its_own_inserts_may_have_pushed_out_is_refused(engine, node):  # noqa: F811
     """Of a direct INSERT, and of one with two blocks. ClickHouse stores both."""
@@ -186,6 +190,7 @@ def test_a_new_view_does_not_miss_the_repeat_of_a_direct_insert(engine, node):  
     assert (keys(engine, table), keys(engine, seen)) == ([1], [1])
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_view_that_would_store_the_repeat_counts_in_any_order(engine, node):  # noqa: F811
     settings = {VIEWS_TOO: 1, "async_insert": 0}
@@ -201,6 +206,7 @@ def test_a_view_that_would_store_the_repeat_counts_in_any_order(engine, node):  
         assert (keys(engine, tables[REPLICATED]), keys(engine, tables[PLAIN])) == ([1, 2], [1, 2, 2])
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["DELETE FROM {} WHERE k < 9", "TRUNCATE TABLE {}"])
 def test_a_reload_through_a_null_table(engine, node, removal):  # noqa: F811
@@ -235,6 +241,7 @@ def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: 
     assert keys(engine, seen) == [1]
 
 
+@pytest.mark.slow
 def test_a_repeat_that_a_later_view_has_read_is_refused(engine, node):  # noqa: F811
     rates, facts = engine.make("rates", "k UInt32", REPLICATED), engine.make("facts", "k UInt32", PLAIN)
     joined = engine.make("joined", "k UInt32", PLAIN)
@@ -246,6 +253,7 @@ def test_a_repeat_that_a_later_view_has_read_is_refused(engine, node):  # noqa: 
     assert keys(engine, joined) == [1]
 
 
+@pytest.mark.slow
 @kinds
 def test_before_the_prepare_merges_parts(engine, node, definition):  # noqa: F811
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", definition)
@@ -280,6 +288,7 @@ def test_long_after_merges(engine, node, family):  # noqa: F811
     assert engine.value(f"SELECT (uniqExact(k), sum(n)) FROM {table}") == "(4,4)"
 
 
+@pytest.mark.slow
 @kinds
 def test_dropped_partitions_cost_a_few_queries(engine, node, definition):  # noqa: F811
     table = engine.make("t", "k UInt32", definition.replace("ORDER BY", "PARTITION BY k ORDER BY"))
@@ -301,6 +310,7 @@ def test_dropped_partitions_cost_a_few_queries(engine, node, definition):  # noq
     assert keys(engine, table) == [*range(24), 100, 101]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_folder_that_gains_files(engine, node, home):  # noqa: F811
     table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(node.url)
@@ -348,6 +358,7 @@ def test_files_with_one_token_are_no_copies(engine, node, home):  # noqa: F811
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_on_shards(start_shards, only_26):
     shards = start_shards(2, 1)

@@ -77,6 +77,7 @@ def test_as_directly(engine, start_native, pair):  # noqa: F811
     assert not wrong
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_what_needs_no_refusal(engine, start_native):  # noqa: F811
     job = Job(start_native(), "http", engine.database, implicit_transaction=1)
@@ -134,6 +135,7 @@ def with_view(engine, columns, merging):  # noqa: F811
     return table, seen
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_a_retry_adds_no_rows(engine, start_native):  # noqa: F811
     job = Job(start_native(), "http", engine.database, implicit_transaction=1)
@@ -149,6 +151,7 @@ CSV, QUERIED = "FORMAT CSV\n1,a\n2,b", "SELECT arrayJoin([1, 2]), 'a' ORDER BY A
 LONGER = f"SETTINGS max_execution_time = 30 {CSV}", f"SETTINGS max_execution_time = 60 {CSV}"
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_a_retry_in_other_words_adds_no_rows(engine, start_native):  # noqa: F811
     job = Job(start_native(), "http", engine.database, implicit_transaction=1)
@@ -164,6 +167,7 @@ def test_a_retry_in_other_words_adds_no_rows(engine, start_native):  # noqa: F81
         assert engine.count(seen) == 2, retry
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 def test_a_function_is_no_column_and_no_clock(engine, start_native):  # noqa: F811
     job = Job(start_native(), "http", engine.database, implicit_transaction=1)
@@ -180,6 +184,7 @@ def test_a_function_is_no_column_and_no_clock(engine, start_native):  # noqa: F8
 NESTED, ROWS = "k UInt32, n Nested(a UInt8)", "FORMAT CSV\n1,[1]\n2,[2]"
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_column_list_is_the_same_whatever_surrounds_it(engine, start_native):  # noqa: F811
     job = Job(start_native(), "http", engine.database, implicit_transaction=1,
@@ -192,6 +197,7 @@ def test_a_column_list_is_the_same_whatever_surrounds_it(engine, start_native): 
         assert engine.count(table) == 2, retry
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.versions(since="26.7")
 @pytest.mark.parametrize("columns", ["(k, n.a)", "(* EXCEPT (at))", "(COLUMNS('^[kn]'))"],
@@ -231,6 +237,7 @@ def test_the_same_bytes_read_as_other_rows_are_stored(engine, start_native, read
     assert (engine.count(table), engine.count(behind)) == (2, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 @pytest.mark.parametrize("reading", ["format", "settings"])
 def test_the_same_bytes_read_as_other_rows_are_never_dropped(engine, start_native, reading):  # noqa: F811

@@ -41,6 +41,7 @@ def load(engine, client, xid, table, statement, opener, rows):
     assert engine.staged() == []
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.parametrize("form", ["CSV", "TabSeparated", "JSONEachRow", "RowBinary", "Native", "TSVWithNames"])
 @pytest.mark.sample(1)

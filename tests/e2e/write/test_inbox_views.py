@@ -117,6 +117,7 @@ def test_as_direct_statements(engine, node, recorder, seed: int) -> None:
     assert not took_detour(recorder)
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("port", ["http", "native"])
 @pytest.mark.sample(1)

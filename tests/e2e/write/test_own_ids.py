@@ -148,6 +148,7 @@ def test_pairs_through_a_plain_inbox(engine, node, port):
     assert WithViews(engine, node, port, "implicit").differences(pairs) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("port", ["http", pytest.param("native", marks=slow)])
 def test_pairs_into_a_null_table(engine, node, port):

@@ -156,6 +156,7 @@ def test_a_drawn_table_gets_the_rows_and_parts_of_a_direct_insert(engine, client
 # ---- which writes take it ----
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_every_large_body_is_taken(engine, client):
     twins = Twins(engine, client, definition=REPLICATED + " SETTINGS replicated_deduplication_window = 0")
@@ -183,6 +184,7 @@ def test_absent_values_get_their_defaults(engine, client):
     assert twins.load("FORMAT JSONEachRow", rows) == "plain"
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_write_that_could_differ_takes_the_slow_way_and_says_why(engine, node, client, xid):
     twins = Twins(engine, client)
@@ -227,6 +229,7 @@ def test_a_retry_is_recognized(engine, client, xid, token):
     assert n_plain(client) >= 2 or "deduplication ids" in first["slow_parsing"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_retry_of_several_blocks_is_recognized_either_way(lab, engine_name, store_name, start_node):
@@ -370,6 +373,7 @@ def test_chxa_load_takes_it(engine, node, client, tmp_path):
 # ---- the Null table and its view ----
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplacingMergeTree"])
 def test_rows_that_the_view_loses_fail_the_write(engine, client, xid, kind):
@@ -389,6 +393,7 @@ def test_rows_that_the_view_loses_fail_the_write(engine, client, xid, kind):
     assert engine.count(twins.ours) == 3600
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("has_view", [False, True])

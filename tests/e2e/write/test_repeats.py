@@ -44,6 +44,7 @@ def unnamed():
     return f"chxa-unnamed:{uuid.uuid4()}"
 
 
+@pytest.mark.slow
 @ports
 def test_within_a_transaction_as_directly(engine, node, port):  # noqa: F811
     def script(job, table):
@@ -65,6 +66,7 @@ def test_within_a_transaction_as_directly(engine, node, port):  # noqa: F811
     assert counts[0] == counts[1] < counts[2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_default_that_differs_each_time(engine, node):  # noqa: F811
     """Only newer servers compare the rows as they were sent."""
@@ -180,6 +182,7 @@ def test_a_prepared_transaction_keeps_its_claim(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_of_runs_at_the_same_time_one_commits(engine, node):  # noqa: F811
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
@@ -193,6 +196,7 @@ def test_of_runs_at_the_same_time_one_commits(engine, node):  # noqa: F811
             client.rollback(xid)
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_other_partitions_move_the_window(engine, node):  # noqa: F811
     """ClickHouse stores rows again that it no longer remembers, however idle their own partition is."""
@@ -231,6 +235,7 @@ def test_a_load_without_a_name(engine, node, home):  # noqa: F811
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
@@ -277,6 +282,7 @@ def test_after_a_delete_each_insert_is_compared_by_itself(engine, node):  # noqa
     assert keys(engine, table) == [1, 2, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # noqa: F811
     by_day = f"{REPLICATED} PARTITION BY k"
@@ -292,6 +298,7 @@ def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # no
     assert (keys(engine, table), keys(engine, sums)) == ([1, 2], [1, 2])
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
     table = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY intDiv(k, 10)")
@@ -308,6 +315,7 @@ def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
     assert keys(engine, table) == [10, 11, 20, 21]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_job_with_more_claims_than_fit_into_one_change(engine, node):  # noqa: F811
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
@@ -338,6 +346,7 @@ def test_a_new_insert_reads_few_znodes(engine, node):  # noqa: F811
     assert engine.count(table) == 102
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_an_insert_with_one_equal_partition(engine, node):  # noqa: F811
     """As when a job runs again after its source has got another day. Only older servers drop the first day."""
@@ -358,6 +367,7 @@ def test_an_insert_with_one_equal_partition(engine, node):  # noqa: F811
         job.fails(f"{between} {second}", REPEAT, implicit_transaction=1)
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
 def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # noqa: F811
@@ -373,6 +383,7 @@ RETRIED = ["(k) VALUES (1)", "(k) FORMAT TSV\n1", "(k) VALUES (abs(-1))", "(k) S
            '(k, d) FORMAT JSONEachRow {"k": 1}', "VALUES (1, 2)"]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()", "z UInt64 MATERIALIZED rand64()"])
@@ -507,6 +518,7 @@ def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     assert keys(engine, table) == [0, 0, 1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("columns", ["k UInt32", "k UInt32, t DateTime64(6) DEFAULT now64(6)"], ids=["sent", "now"])
 def test_a_large_insert_that_has_grown(engine, node, columns):  # noqa: F811
@@ -525,6 +537,7 @@ def test_a_large_insert_that_has_grown(engine, node, columns):  # noqa: F811
         assert REPEAT in grown.fails("REPEATED").error["message"]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_restart_between_an_insert_and_its_repeat(engine, node):  # noqa: F811
     table = engine.make("t", "k UInt32", REPLICATED)
@@ -598,6 +611,7 @@ def test_a_default_that_chooses_another_partition(engine, node, rest):  # noqa: 
     assert twice(engine, node, columns, definition, (rest, {}), (rest, {})) == [2, 2, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_equal_text_that_is_read_in_another_way(engine, node):  # noqa: F811
     zones = [{"session_timezone": zone} for zone in ("UTC", "Asia/Tokyo")]
@@ -627,6 +641,7 @@ def test_a_delete_does_not_hide_rows_with_a_default(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("rows", ["(k) FORMAT TSV\n1\n2\n", "SELECT number + 1, rand64() FROM numbers(2)"],
                          ids=["default", "query"])
@@ -669,6 +684,7 @@ def test_a_table_that_does_not_deduplicate_gets_no_claims(engine, node):  # noqa
     assert not Client(node.url).list(prefix="part:").ok()["transactions"]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_late_retry_replaces_no_newer_row(engine, node):  # noqa: F811
     job, definition = Job(node, "http", engine.database, async_insert=0), REPLICATED.replace("Merge", "ReplacingMerge")

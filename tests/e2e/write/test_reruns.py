@@ -136,6 +136,7 @@ def test_a_select_whose_source_has_changed(engine, node):
     job.then("TRUNCATE TABLE {t}").stores([1, 2])
 
 
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "options", [{}, {"chxa_overwrite": "all"}, {"chxa_delete": "k < 10"}], ids=["insert", "overwrite", "delete"]

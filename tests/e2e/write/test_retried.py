@@ -104,6 +104,7 @@ def is_refused(node, statement):
     return reply.status == 422 and b"looks like a repeat" in reply.body
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "definition",
@@ -284,6 +285,7 @@ def test_a_select_as_often_as_directly(engine, node):
     assert found[0] == 6
 
 
+@pytest.mark.slow
 def test_a_repeat_into_a_distributed_table_is_dropped(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
@@ -309,6 +311,7 @@ def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_sh
     assert is_refused(shards.nodes[0], insert)
 
 
+@pytest.mark.slow
 def test_views_defaults_and_equal_batches(engine, node):
     send, seen = over_http(node.url), engine.make("seen", "k UInt32", REPLICATED)
     table, funnel = engine.make("t", "k UInt32", REPLICATED), engine.make("funnel", "k UInt32", "ENGINE = Null")
@@ -356,6 +359,7 @@ def test_the_window_follows_a_renamed_table(engine, node, definition):
             assert engine.count(table) == len(A)
 
 
+@pytest.mark.slow
 def test_other_rows_that_collapse_into_the_same_part(engine, node):
     """They could be the same rows in another text, so they are refused where ClickHouse compares the parts."""
     is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
@@ -441,6 +445,7 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, on
     assert sum(shards.counts("random_local")) == 4000
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definition):
@@ -562,6 +567,7 @@ def test_a_repeat_that_only_a_view_knows_at_another_replica(start_shards, only_2
         assert shards.counts("t_local") == [stored] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
@@ -576,6 +582,7 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
         assert (reply.status, engine.count(names["table"])) == (422, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("target", "token"),
@@ -616,6 +623,7 @@ def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards, only_26)
     assert second.count(seen) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 @pytest.mark.parametrize(("first", "extended"), [("ENGINE = Null", "table"), (REPLICATED, "seen")])
@@ -658,6 +666,7 @@ def test_a_failed_try_is_retried_at_another_node(start_shards, name):
     assert shards.counts("t_local") == [0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 def test_a_repeat_does_not_double_the_rows_of_a_target_without_a_window(engine, node, token):

@@ -50,6 +50,7 @@ def test_a_silent_limit_of_the_account_cuts_no_share(rig):
     assert is_equal(direct, ours), ours
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.11")
 @pytest.mark.parametrize(("form", "rows"), [("value", b"0\t5\n1\t6\n"), ("array", b"0\t[2,3]\n1\t[6]\n")])
 def test_values_become_states_only_once_on_their_way_to_a_shard(rig, form, rows):

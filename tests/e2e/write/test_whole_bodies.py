@@ -69,6 +69,7 @@ def test_frames_in_a_row(engine, node, client, table, xid):
     assert engine.count(table) == 60
 
 
+@pytest.mark.slow
 def test_what_is_packed_is_judged_by_its_rows(client, table, xid):
     """The same rows packed in another way are the same write."""
     client.begin(xid).ok(201)
