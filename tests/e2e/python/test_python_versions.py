@@ -29,7 +29,8 @@ def test_the_stated_range_is_the_tested_one():
 def test_all_works_with_the_oldest():
     """On the oldest Python, because that clickhouse-connect has no build for the newest one."""
     folder = ROOT / "tests" / "e2e"
-    options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent, "-m", "not slow"]
+    options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent]
+    options += ["-k", "not test_all_works_with_the_oldest"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
         [pytest_on(oldest_python()), "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
