@@ -508,23 +508,26 @@ sanitized_tests() {
     return "$rc"
 }
 
-# Not optimized, because the compiler would take longer than the tests. AddressSanitizer reports into files, so that a
-# finding also counts in a process whose end no test looks at.
-tier_sanitizers() {
-    local folder=$build-sanitizers rc=0 report
+# under_sanitizers FUNCTION…: each gets the build's folder. It is not optimized, because the compiler would take longer
+# than the tests. AddressSanitizer reports into files, so that a finding also counts in a process whose end no test looks at.
+under_sanitizers() {
+    local folder=$build-sanitizers rc=0 tests report
     configure_and_build "$folder" -DCHXA_ASAN=ON -DCHXA_UBSAN=ON -DCHXA_FAULTS=ON -DCMAKE_BUILD_TYPE=None \
         -DCMAKE_C_FLAGS=-g1 -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=gold || return 1
     export ASAN_OPTIONS=exitcode=99:log_path=$logs/finding UBSAN_OPTIONS=exitcode=99:print_stacktrace=1
     rm -f "$logs"/finding.*
-    unit_tests "$folder" || rc=1
-    CHXA_BUILD=$folder tier_quick || rc=1
-    CHXA_BUILD=$folder sanitized_tests || rc=1
-    engines=25.8 contract_tests "$folder" || rc=1
+    for tests in "$@"; do
+        CHXA_BUILD=$folder "$tests" "$folder" || rc=1
+    done
     for report in "$logs"/finding.*; do
         ! grep -s -A 60 'ERROR: ' "$report" || rc=1
     done
     return "$rc"
 }
+
+tier_sanitizers() { under_sanitizers unit_tests sanitized_tests; }
+
+tier_sanitizers-short() { engines=25.8 under_sanitizers tier_quick contract_tests; }
 
 tier_asan() {
     local folder=$build-asan rc=0
