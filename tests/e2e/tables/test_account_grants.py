@@ -47,7 +47,13 @@ class Shop:
     def start_unwatched(self) -> Client:
         """The nodes keep a yes for an hour, as they would where ZooKeeper has the users."""
         self.name_folder(USERS, UNSEEN)
-        return self.start("node", access_cache_ms=3_600_000)
+        client = self.start("node", access_cache_ms=3_600_000)
+        for number, node in enumerate(self.shards.nodes):  # the first write asks
+            asking, xid = Client(node.url, headers=client.headers), f"ask{number}"
+            asking.begin(xid)
+            asking.write(xid, f"INSERT INTO {self.shards.table('t')} FORMAT CSV", "1,1,0\n").ok()
+            asking.rollback(xid).ok()
+        return client
 
     def name_folder(self, old: str, new: str) -> None:
         """Only to the nodes: ClickHouse does not read this file."""
