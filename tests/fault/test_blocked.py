@@ -10,8 +10,9 @@ from fixtures import store_uri
 from life import Life
 from rest import Client, until
 from crash_matrix import PAIRS
-from crash_stories import rows_of
+from crash_stories import rows_of, three_are_lost
 from half_committed import COLUMNS, DEFINITION, Half, _numbers, forgets_soon
+from resolving import convert
 
 
 @pytest.fixture
@@ -41,6 +42,10 @@ def test_another_table_under_the_name(half, how):
     record = half.life.client.get(half.xid).ok()
     assert record["state"] == "Committing" and record["blocked"] and record["reason"]
     half.put_back()
+    if half.engine.is_old:  # there, a RENAME could hide a dropped column
+        until(lambda: "written anew" in half.life.client.commit(half.xid).fails("BLOCKED")["error"]["message"])
+        convert(half.life.client, half.xid).ok()
+        three_are_lost(half.engine, half.xid)
     half.ends_well()
 
 
