@@ -260,10 +260,11 @@ tier_fault() {
     CHXA_ALL_PAIRS=1 fault_tests tests/fault --ignore tests/fault/test_kill_clickhouse.py -n 5 --dist load -m "not only_in"
 }
 
-# The tests of Flink and Connect build their own jars.
+# The jars are built first: one worker's Maven would rewrite the jar that the other's job is reading.
 tier_upgrade() {
-    export CHXA_ALL_PAIRS=1
+    export CHXA_ALL_PAIRS=1 CHXA_JAVA_BUILT=1
     local rc=0
+    (cd client/java && mvn -B -q -Dstyle.color=never package) || return 1
     use_memory
     only_in upgrade -n 2 --dist load || rc=$?
     python_tests tests/java/test_connect_upgrade.py "${pytest_words[@]}" || rc=$?

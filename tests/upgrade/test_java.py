@@ -41,7 +41,7 @@ def test_savepoint_with_pending_transactions(revision, engine, store_name, start
     flink = java.resolve("flink.xml", f"flink-{java.NEWEST}", f"-Dflink.version={java.NEWEST}")
     old = released_classes(revision, flink)
     source = servers.ROOT / "tests" / "upgrade" / "Saved.java"
-    program = java.compile_programs("saved", f"{old}:{flink}", source).split(":")[0]
+    program = java.compile_programs(f"saved-{revision}", f"{old}:{flink}", source).split(":")[0]
     tables = [engine.make(name, "n Int64, s String", "ENGINE = MergeTree ORDER BY n") for name in ("stream", "sql")]
     address = f"127.0.0.1:{servers.free_port()}"
 
