@@ -85,7 +85,7 @@ static void rechecked(void *arg, int code, struct error *error)
     struct commit *commit = arg;
     if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE)
         commit_wait_for_clickhouse(commit, error);
-    else if (code == CHXA_E_BLOCKED)
+    else if (code == CHXA_E_BLOCKED || code == CHXA_E_PARTS_LOST)
         commit_cannot_overwrite(commit, error);
     else if (code)
         commit_trouble(commit, error);
