@@ -43,9 +43,11 @@ def prepared(life, table, run, *days):
 def test_only_one_of_two_at_once_is_decided(start, n_shards):
     """Both look for a rival before either decides. Then both nodes are killed."""
     shards, table, lives = start(n_shards)
-    runs = [(client, begin(client)) for client in (deleter(life.server.url) for life in lives)]  # they overlap
-    for run, (client, xid) in enumerate(runs):
-        client.write(xid, insert(table), rows(run, 1, 2, n=2), overwrite="written").ok()
+    runs = [(client, begin(client)) for client in (deleter(life.server.url) for life in lives)]
+    for day in (1, 2):  # so they overlap at each node: a branch begins with its first write
+        for run, (client, xid) in enumerate(runs):
+            client.write(xid, insert(table), rows(run, day, n=2), overwrite="written").ok()
+    for client, xid in runs:
         client.prepare(xid).ok()
     for life, (client, xid) in zip(lives, runs):
         life.arm("commit.rivals:after:delay=2000,commit.replace:before:delay=600000")

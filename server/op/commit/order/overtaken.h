@@ -7,7 +7,8 @@
  * the same rows. It is then blocked until it is rolled back, or until an operator says that it is to replace
  * the later one. That needs no request for its commit, so whoever finds it is told to roll it back.
  *
- *   - At its own node, the later run waits until the old one's record says so.
+ *   - At its own node, the later run waits until the old one's record says so. A branch does that too, and
+ *     counts as begun with its first write. So on shards, a run may overtake one that it overlaps.
  *   - Of other nodes' runs it learns from the removals (removals.h): before its decision, and while it is idle.
  *
  * A DELETE statement clashes only with the same condition at its own node. Otherwise only its rows can
