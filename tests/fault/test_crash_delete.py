@@ -16,6 +16,7 @@ import pytest
 import days
 import versions
 from altered import ALTERED_STEPS, alter_after_decision
+from clickhouse_http import ask
 from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
 from crash_stories import OneNode, life, rows_of  # noqa: F401
 from deleting import PLAIN, REPLICATED, month, mutations, reload, reloaded
@@ -41,6 +42,19 @@ kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 serial = itertools.count(1)
 
 
+def select(xid, query):
+    """A request for Life.call. It repeats the query itself, because its errors are text, as ClickHouse's are."""
+
+    def send(client):
+        for _ in range(4):
+            reply = ask(f"http://{client.host}:{client.port}", body=query, chxa_txn=xid)
+            if reply.status == 200:
+                break
+        return reply.ok()
+
+    return send
+
+
 def beside_a_read(engine, xid):
     """Requests that overwrite a table after reading it, and read another one after its DELETE, which then grows.
     So does a third, whose DELETE is large enough to keep its parts."""
@@ -51,9 +65,7 @@ def beside_a_read(engine, xid):
     yield lambda c: c.write(xid, f"DELETE FROM {large} WHERE k = 1", b"", "w5")
     engine.query(f"INSERT INTO {large} SELECT 2")
     yield lambda c: c.write(xid, f"INSERT INTO {read} FORMAT CSV", b"3", "w3", delete="k = 1")
-    yield lambda c: c.request(
-        "POST", f"/?chxa_txn={xid}", f"SELECT 1 FROM {kept}, {read} SETTINGS chxa_committed_reads = 1".encode()
-    )
+    yield select(xid, f"SELECT 1 FROM {kept}, {read} SETTINGS chxa_committed_reads = 1")
     engine.query(f"INSERT INTO {read} SELECT 2")
     yield lambda c: c.write(xid, f"INSERT INTO {kept} FORMAT CSV", b"3", "w4", overwrite="all")
 
@@ -67,7 +79,7 @@ def story_delete(world, fault, alters=False):
     world.life.arm("" if alters else fault)
     world.begin(xid)
     for request in (
-        lambda c: c.request("POST", f"/?chxa_txn={xid}", f"SELECT count() FROM {replicated}".encode()),
+        select(xid, f"SELECT count() FROM {replicated}"),
         lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0 * count() FROM {plain})", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"DELETE FROM {plain} WHERE a = {first + 1000}", b"", "late"),
