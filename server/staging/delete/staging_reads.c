@@ -50,8 +50,10 @@ static int load_file(void *arg, int dir, const struct dirent64 *entry)
     int result = dirs_read_file(dir, entry->d_name, 0, &text);
     if (result == 0 && strchr(buf_str(&text), '\n')) {
         json_t *file = json_loads(text.data, 0, NULL);
-        if (member_number(file, "format") != READS_FORMAT ||
-            json_array_append(loading->all, json_object_get(file, "tables")))
+        if (member_number(file, "format") > READS_FORMAT)
+            result = -EPROTONOSUPPORT;
+        else if (member_number(file, "format") != READS_FORMAT ||
+                 json_array_append(loading->all, json_object_get(file, "tables")))
             result = -EBADMSG;
         json_decref(file);
     }
@@ -65,7 +67,13 @@ int staged_reads_load(const char *root, const char *xid, enum notes_kind kind, j
     int staged = -1;
     if (dirs_open_staged(root, xid, false, &staged, error))
         return error->code;
-    return dirs_failed(
-        error, staged < 0 ? 0 : dirs_each(staged, load_file, &(struct loading){heads[kind], all}),
-        "read the notes of a transaction's reads under", root, STAGING_AREA);
+    int result = staged < 0 ? 0 : dirs_each(staged, load_file, &(struct loading){heads[kind], all});
+    if (result == -EBADMSG)
+        return error_set_caused(
+            error, CHXA_E_PARTS_LOST, CAUSE_PARTS_GONE,
+            "hazard: the notes of the rows that a removal may take are damaged: "
+            "they are in the files %s* of the transaction's folder under %s/chxa",
+            heads[kind], root);
+    return dirs_failed(error, result, "read the notes of a transaction's reads under", root,
+                       STAGING_AREA);
 }

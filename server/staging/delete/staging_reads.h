@@ -21,7 +21,7 @@ enum notes_kind { NOTES_OF_READS, NOTES_OF_REMOVAL };
 /* number: from coord_number; 0 for the notes that a branch has got from its root. */
 int staged_reads_add(const char *root, const char *xid, enum notes_kind kind, uint64_t number,
                      const json_t *notes, bool durable, struct error *error);
-/* Appends the notes of each such file under this root to the array `all`. */
+/* Appends the notes of each such file under this root to the array `all`. PARTS_LOST: one is damaged. */
 int staged_reads_load(const char *root, const char *xid, enum notes_kind kind, json_t *all,
                       struct error *error);
 
