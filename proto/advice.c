@@ -717,9 +717,10 @@ static void advise_decided(struct advice *advice)
         return;
     }
     if (member_true(record, "discarding"))
-        say(advice, "An operator gave up the rows that cannot be attached, and the commit finishes "
-                    "by itself. But an error of the disk gives up no rows, so if the reason names "
-                    "one, fix it.");
+        say(advice,
+            "An operator gave up the rows that cannot be attached, and the commit finishes "
+            "by itself, unless the reason asks for more. But an error of the disk gives up no "
+            "rows, so if the reason names one, fix it.");
     else
         say(advice, *advice_obstacle(record) ? "It continues by itself when the reason is gone."
                                              : "It finishes by itself.");

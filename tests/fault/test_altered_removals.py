@@ -265,6 +265,35 @@ def test_the_column_of_the_condition_is_dropped(engine, life):
     assert engine.count(job.table) == 9
 
 
+@pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_converted_rows_do_not_follow_a_discarded_delete(engine, life, restarts):
+    job = Job(engine, life, "delete")
+    with job.down():
+        job.alter(WIDEN)
+        engine.query(f"INSERT INTO {job.table} (day, k) VALUES (1, 99)")
+    until(lambda: "--discard" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+    refusal = post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).fails("BLOCKED")
+    assert f"Roll back transaction {job.xid}:converted" in refusal.error["message"]
+    if restarts:
+        life.restart()
+        job.client.commit(job.xid).fails("BLOCKED")
+    life.client.rollback(f"{job.xid}:converted").ok()
+    until(lambda: job.client.commit(job.xid).status == 200)
+    assert life.client.get(job.xid)["heuristic"] == "hazard"
+    assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == "10\t0"
+
+
+@pytest.mark.slow
+def test_damaged_notes_can_be_discarded(engine, life):
+    job = Job(engine, life, "delete")
+    with job.down():
+        (notes,) = (engine.roots()[0] / "chxa" / f"t-{job.xid}").glob("sight-*")
+        notes.write_text("damaged\n")
+    assert "are damaged" in job.client.commit(job.xid).fails("BLOCKED").error["message"]
+    assert post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()["heuristic"] == "hazard"
+    assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == "9\t0"
+
+
 class HourlyJob(Job):
     """Reloads the rows of a condition, in a table with one row an hour for three days."""
 

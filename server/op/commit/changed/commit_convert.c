@@ -7,7 +7,8 @@
  *           blocked. It starts the conversion, and waits in "quiet". A branch's check makes a dry run instead, because only
  *           its root may decide. That branch converts in its second pass.
  *   follow  Commits <xid>:converted. The outcome of that one is part of ours. Commits that clash
- *           with ours wait until then (order/commit_hold.c).
+ *           with ours wait until then (order/commit_hold.c). If it has the new rows of a DELETE that was
+ *           given up, an operator must end it instead.
  *
  * A commit that removes rows is converted only after its decision; until then, its job can run again.
  * It still queues its DELETEs itself, before "follow". But an overwrite passes to <xid>:converted
@@ -21,6 +22,7 @@
 #include "op/commit/commit.h"
 #include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
@@ -206,6 +208,44 @@ static void followed(void *arg, const struct coord_reply *reply)
     }
 }
 
+static void commit_converted(struct op *op)
+{
+    coord_finish(op->coord, NULL, op->txn->record.converted_to, TXN_COMMIT,
+                 "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
+}
+
+/* Returns a table whose DELETE an operator has given up, and whose new rows were converted; or NULL. */
+static const struct chxa_target *find_undeleted(const struct commit *commit)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    for (size_t i = 0; record->discarding && i < commit->n_tables; i++) {
+        const struct commit_table *table = &commit->tables[i];
+        for (size_t j = 0; table->given_up && commit_owes_delete(table) && j < table->n_parts; j++)
+            if (chxa_record_discards(record, table->parts[j].part.number))
+                return table->target;
+    }
+    return NULL;
+}
+
+/* A rollback is left to the operator, because it may also take the converted rows of other tables. */
+static void converted_read(void *arg, const struct coord_reply *reply)
+{
+    struct commit *commit = arg;
+    if (reply->code) {
+        followed(commit, reply);
+    } else if (reply->record->state != CHXA_PREPARED) {
+        commit_converted(&commit->op);
+    } else {
+        const struct chxa_target *target = find_undeleted(commit);
+        error_set(&commit->trouble, CHXA_E_BLOCKED,
+                  "its DELETE for %s.%s was given up, but the new rows are already converted, and "
+                  "would be stored beside the old ones. Roll back transaction %s, which has all "
+                  "converted rows, and run the job again",
+                  target->database, target->table, commit->op.txn->record.converted_to);
+        op_goto(&commit->op, commit_block);
+    }
+}
+
 /* From now on, restoring the old rows would duplicate them. Record the conversion beside them, in
  * case the store is lost. */
 static void follow_work(struct op *op)
@@ -221,8 +261,10 @@ static void follow_noted(struct op *op)
         commit_wait((struct commit *)op, NULL);
         return;
     }
-    coord_finish(op->coord, NULL, op->txn->record.converted_to, TXN_COMMIT,
-                 "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
+    if (find_undeleted((struct commit *)op))
+        coord_get(op->coord, op->txn->record.converted_to, converted_read, op);
+    else
+        commit_converted(op);
     op_sent(op);
 }
 
