@@ -378,7 +378,7 @@ static void advise_converted(struct advice *advice, const char *tail)
     char *original = NULL;
     add(&original, "", "%.*s", (int)(tail - xid), xid);
     explain(advice, "no client knows it: it has the converted rows of %s", original);
-    say(advice, "Do not commit it, because its rows could double.");
+    say(advice, "Do not commit it unless that one asks you to, because its rows could double.");
     say_stake(advice);
     choice(advice);
     say(advice,
@@ -386,7 +386,7 @@ static void advise_converted(struct advice *advice, const char *tail)
         "one waits for:",
         original);
     command_for(advice, "show", original, "");
-    offer_rollback(advice, "that transaction has ended");
+    offer_rollback(advice, "that transaction has ended, or asks you to");
     free(original);
 }
 

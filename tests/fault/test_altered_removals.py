@@ -265,22 +265,45 @@ def test_the_column_of_the_condition_is_dropped(engine, life):
     assert engine.count(job.table) == 9
 
 
-@pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)])
-def test_converted_rows_do_not_follow_a_discarded_delete(engine, life, restarts):
+def converted_and_blocked(engine, life):
+    """A reload whose new rows are converted, and whose DELETE cannot be sent until the returned function is called."""
     job = Job(engine, life, "delete")
     with job.down():
         job.alter(WIDEN)
-        engine.query(f"INSERT INTO {job.table} (day, k) VALUES (1, 99)")
-    until(lambda: "--discard" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+        (file,) = (engine.roots()[0] / "chxa" / f"t-{job.xid}").glob("delete-*")
+        condition = file.read_bytes()
+        file.write_bytes(b"")
+    until(lambda: "gone or damaged" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+    assert life.client.get(job.xid)["converted_to"]
+    return job, lambda: file.write_bytes(condition)
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("is_mended", [True, False])
+@pytest.mark.parametrize("end,rows", [("rollback", "9\t0"), ("commit", "11\t9")], ids=["rollback", "commit"])
+def test_an_operator_ends_the_converted_rows_of_a_discarded_delete(engine, life, end, rows, is_mended):
+    job, mend = converted_and_blocked(engine, life)
     refusal = post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).fails("BLOCKED")
-    assert f"Roll back transaction {job.xid}:converted" in refusal.error["message"]
-    if restarts:
-        life.restart()
-        job.client.commit(job.xid).fails("BLOCKED")
-    life.client.rollback(f"{job.xid}:converted").ok()
+    assert f"wait in transaction {job.xid}:converted" in refusal.error["message"] and engine.count(job.table) == 9
+    life.arm("commit.follow:before:delay=600000")
+    getattr(life.client, end)(f"{job.xid}:converted").ok()
+    life.server.kill()
+    if is_mended:
+        mend()
+    life.buried()
     until(lambda: job.client.commit(job.xid).status == 200)
     assert life.client.get(job.xid)["heuristic"] == "hazard"
-    assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == "10\t0"
+    assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == rows
+
+
+@pytest.mark.slow
+def test_no_delete_follows_the_rollback_of_its_converted_rows(engine, life):
+    job, mend = converted_and_blocked(engine, life)
+    life.client.rollback(f"{job.xid}:converted").ok()
+    mend()
+    until(lambda: "ended before their DELETE" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+    assert post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()["heuristic"] == "hazard"
+    assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == "9\t0"
 
 
 @pytest.mark.slow

@@ -54,7 +54,7 @@ static int load_file(void *arg, int dir, const struct dirent64 *entry)
             result = -EPROTONOSUPPORT;
         else if (member_number(file, "format") != READS_FORMAT ||
                  json_array_append(loading->all, json_object_get(file, "tables")))
-            result = -EBADMSG;
+            result = -ENOMSG; /* unlike EBADMSG, no filesystem returns it */
         json_decref(file);
     }
     buf_clear(&text);
@@ -68,7 +68,7 @@ int staged_reads_load(const char *root, const char *xid, enum notes_kind kind, j
     if (dirs_open_staged(root, xid, false, &staged, error))
         return error->code;
     int result = staged < 0 ? 0 : dirs_each(staged, load_file, &(struct loading){heads[kind], all});
-    if (result == -EBADMSG)
+    if (result == -ENOMSG)
         return error_set_caused(
             error, CHXA_E_PARTS_LOST, CAUSE_PARTS_GONE,
             "hazard: the notes of the rows that a removal may take are damaged: "

@@ -214,21 +214,58 @@ static void commit_converted(struct op *op)
                  "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
 }
 
+static bool has_converted_parts(const struct commit *commit, const struct commit_table *table)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    for (size_t i = 0; record->converted_to && i < table->n_parts; i++)
+        if (chxa_record_discards(record, table->parts[i].part.number))
+            return true;
+    return false;
+}
+
+static void read_before_delete(void *arg, const struct coord_reply *reply)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    const struct chxa_target *target = commit_table(commit)->target;
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND) {
+        txn_note(op->txn, "cannot read transaction %s yet: %s", op->txn->record.converted_to,
+                 error_message(reply->error));
+        commit_wait(commit, NULL);
+    } else if (reply->code == 0 && reply->record->state == CHXA_PREPARED) {
+        op_goto(op, commit_arm);
+    } else {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "transaction %s had the new rows of %s.%s, and was ended before their DELETE was "
+                  "sent. Use chxa resolve --discard, which leaves this table as it is, and run the "
+                  "job again",
+                  op->txn->record.converted_to, target->database, target->table);
+        commit_cannot_overwrite(commit, &op->error);
+    }
+}
+
+void commit_arm_unless_orphaned(struct commit *commit)
+{
+    struct op *op = &commit->op;
+    if (has_converted_parts(commit, commit_table(commit)))
+        coord_get(op->coord, op->txn->record.converted_to, read_before_delete, op);
+    else
+        op_goto(op, commit_arm);
+}
+
 /* Returns a table whose DELETE an operator has given up, and whose new rows were converted; or NULL. */
 static const struct chxa_target *find_undeleted(const struct commit *commit)
 {
-    const struct chxa_record *record = &commit->op.txn->record;
-    for (size_t i = 0; record->discarding && i < commit->n_tables; i++) {
+    for (size_t i = 0; commit->op.txn->record.discarding && i < commit->n_tables; i++) {
         const struct commit_table *table = &commit->tables[i];
-        for (size_t j = 0; table->given_up && commit_owes_delete(table) && j < table->n_parts; j++)
-            if (chxa_record_discards(record, table->parts[j].part.number))
-                return table->target;
+        if (table->given_up && commit_owes_delete(table) && has_converted_parts(commit, table))
+            return table->target;
     }
     return NULL;
 }
 
-/* A rollback is left to the operator, because it may also take the converted rows of other tables. */
-static void converted_read(void *arg, const struct coord_reply *reply)
+/* The operator decides, because that DELETE may have run, and other tables may have converted rows too. */
+static void read_before_follow(void *arg, const struct coord_reply *reply)
 {
     struct commit *commit = arg;
     if (reply->code) {
@@ -237,11 +274,12 @@ static void converted_read(void *arg, const struct coord_reply *reply)
         commit_converted(&commit->op);
     } else {
         const struct chxa_target *target = find_undeleted(commit);
-        error_set(&commit->trouble, CHXA_E_BLOCKED,
-                  "its DELETE for %s.%s was given up, but the new rows are already converted, and "
-                  "would be stored beside the old ones. Roll back transaction %s, which has all "
-                  "converted rows, and run the job again",
-                  target->database, target->table, commit->op.txn->record.converted_to);
+        error_set(
+            &commit->trouble, CHXA_E_BLOCKED,
+            "its DELETE for %s.%s was given up, and the converted rows of all its tables wait "
+            "in transaction %s. Commit that one if the old rows are gone. Otherwise roll it "
+            "back, which loses those rows, and run the job again",
+            target->database, target->table, commit->op.txn->record.converted_to);
         op_goto(&commit->op, commit_block);
     }
 }
@@ -262,7 +300,7 @@ static void follow_noted(struct op *op)
         return;
     }
     if (find_undeleted((struct commit *)op))
-        coord_get(op->coord, op->txn->record.converted_to, converted_read, op);
+        coord_get(op->coord, op->txn->record.converted_to, read_before_follow, op);
     else
         commit_converted(op);
     op_sent(op);

@@ -89,8 +89,10 @@ static void rechecked(void *arg, int code, struct error *error)
         commit_cannot_overwrite(commit, error);
     else if (code)
         commit_trouble(commit, error);
+    else if (commit_table(commit)->overwrite)
+        op_goto(&commit->op, commit_mark);
     else
-        op_goto(&commit->op, commit_table(commit)->overwrite ? commit_mark : commit_arm);
+        commit_arm_unless_orphaned(commit);
 }
 
 /* No check can cover the last moment, as without chxa. A second one so soon would only block the commits
