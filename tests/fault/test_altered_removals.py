@@ -265,24 +265,26 @@ def test_the_column_of_the_condition_is_dropped(engine, life):
     assert engine.count(job.table) == 9
 
 
-def converted_and_blocked(engine, life):
-    """A reload whose new rows are converted, and whose DELETE cannot be sent until the returned function is called."""
-    job = Job(engine, life, "delete")
+def converted_and_blocked(engine, life, job, target):
+    """Leaves the job's rows for `target` converted, and its DELETE blocked until the returned function is called."""
     with job.down():
-        job.alter(WIDEN)
+        engine.query(f"ALTER TABLE {target} {WIDEN} SETTINGS alter_sync = 2")
         (file,) = (engine.roots()[0] / "chxa" / f"t-{job.xid}").glob("delete-*")
         condition = file.read_bytes()
         file.write_bytes(b"")
     until(lambda: "gone or damaged" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+    if target != job.table:  # beside another table's trouble, only an operator converts
+        post(life.client, job.xid, "resolve", {"action": "convert"}).fails("BLOCKED")
     assert life.client.get(job.xid)["converted_to"]
-    return job, lambda: file.write_bytes(condition)
+    return lambda: file.write_bytes(condition)
 
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("is_mended", [True, False])
 @pytest.mark.parametrize("end,rows", [("rollback", "9\t0"), ("commit", "11\t9")], ids=["rollback", "commit"])
 def test_an_operator_ends_the_converted_rows_of_a_discarded_delete(engine, life, end, rows, is_mended):
-    job, mend = converted_and_blocked(engine, life)
+    job = Job(engine, life, "delete")
+    mend = converted_and_blocked(engine, life, job, job.table)
     refusal = post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).fails("BLOCKED")
     assert f"wait in transaction {job.xid}:converted" in refusal.error["message"] and engine.count(job.table) == 9
     life.arm("commit.follow:before:delay=600000")
@@ -296,12 +298,24 @@ def test_an_operator_ends_the_converted_rows_of_a_discarded_delete(engine, life,
     assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == rows
 
 
+class Move(Job):
+    """Deletes a day from its table, and writes into the twin."""
+
+    def prepare(self, xid, name):
+        self.client.begin(xid).ok(201)
+        self.client.write(xid, JOBS[name][0].format(t=self.table)).ok()
+        self.client.write(xid, NEW.format(t=self.twin)).ok()
+        self.client.prepare(xid).ok()
+
+
 @pytest.mark.slow
-def test_no_delete_follows_the_rollback_of_its_converted_rows(engine, life):
-    job, mend = converted_and_blocked(engine, life)
+@pytest.mark.parametrize("kind", [Job, Move])
+def test_no_delete_follows_the_rollback_of_its_converted_rows(engine, life, kind):
+    job = kind(engine, life, "delete")
+    mend = converted_and_blocked(engine, life, job, job.twin if kind is Move else job.table)
     life.client.rollback(f"{job.xid}:converted").ok()
     mend()
-    until(lambda: "ended before their DELETE" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
+    until(lambda: "ended before the DELETE" in job.client.commit(job.xid).fails("BLOCKED").error["message"])
     assert post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()["heuristic"] == "hazard"
     assert engine.value(f"SELECT count(), sum(v) FROM {job.table}") == "9\t0"
 

@@ -216,8 +216,8 @@ int commit_check_removal(struct commit *commit);
 /* True if the transaction has the converted rows of a decided commit that removes rows. It then acts
  * in that commit's turn, and nothing may refuse it that could not refuse a decided one. */
 bool commit_completes_removal(const struct txn *txn);
-/* Goes to "arm", unless an operator has ended the transaction with the table's converted rows. The DELETE
- * would then take those rows, or leave none. */
+/* Goes to "arm", unless an operator has ended the transaction with the converted rows. The DELETE would then
+ * take those rows, or the only others. */
 void commit_arm_unless_orphaned(struct commit *commit);
 
 /* True until the converted rows, if any, are in their tables. */

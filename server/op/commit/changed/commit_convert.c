@@ -214,15 +214,6 @@ static void commit_converted(struct op *op)
                  "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
 }
 
-static bool has_converted_parts(const struct commit *commit, const struct commit_table *table)
-{
-    const struct chxa_record *record = &commit->op.txn->record;
-    for (size_t i = 0; record->converted_to && i < table->n_parts; i++)
-        if (chxa_record_discards(record, table->parts[i].part.number))
-            return true;
-    return false;
-}
-
 static void read_before_delete(void *arg, const struct coord_reply *reply)
 {
     struct commit *commit = arg;
@@ -235,11 +226,12 @@ static void read_before_delete(void *arg, const struct coord_reply *reply)
     } else if (reply->code == 0 && reply->record->state == CHXA_PREPARED) {
         op_goto(op, commit_arm);
     } else {
-        error_set(&op->error, CHXA_E_BLOCKED,
-                  "transaction %s had the new rows of %s.%s, and was ended before their DELETE was "
-                  "sent. Use chxa resolve --discard, which leaves this table as it is, and run the "
-                  "job again",
-                  op->txn->record.converted_to, target->database, target->table);
+        error_set(
+            &op->error, CHXA_E_BLOCKED,
+            "transaction %s had its converted rows, and was ended before the DELETE for %s.%s was "
+            "sent. Use chxa resolve --discard, which leaves that table as it is, and run the "
+            "job again",
+            op->txn->record.converted_to, target->database, target->table);
         commit_cannot_overwrite(commit, &op->error);
     }
 }
@@ -247,10 +239,22 @@ static void read_before_delete(void *arg, const struct coord_reply *reply)
 void commit_arm_unless_orphaned(struct commit *commit)
 {
     struct op *op = &commit->op;
-    if (has_converted_parts(commit, commit_table(commit)))
-        coord_get(op->coord, op->txn->record.converted_to, read_before_delete, op);
-    else
+    const struct chxa_record *record = &op->txn->record;
+    if (record->converted_to == NULL || record->n_discarded == 0)
         op_goto(op, commit_arm);
+    else if (!op->coord->recovered) /* until then, the record in memory may be outdated */
+        commit_wait(commit, NULL);
+    else
+        coord_get(op->coord, record->converted_to, read_before_delete, op);
+}
+
+static bool has_converted_parts(const struct commit *commit, const struct commit_table *table)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    for (size_t i = 0; record->converted_to && i < table->n_parts; i++)
+        if (chxa_record_discards(record, table->parts[i].part.number))
+            return true;
+    return false;
 }
 
 /* Returns a table whose DELETE an operator has given up, and whose new rows were converted; or NULL. */
