@@ -217,7 +217,7 @@ int commit_check_removal(struct commit *commit);
  * in that commit's turn, and nothing may refuse it that could not refuse a decided one. */
 bool commit_completes_removal(const struct txn *txn);
 /* Goes to "arm", unless an operator has ended the transaction with the converted rows. The DELETE would then
- * take those rows, or the only others. */
+ * take the new rows too, or leave the table with neither old nor new ones. */
 void commit_arm_unless_orphaned(struct commit *commit);
 
 /* True until the converted rows, if any, are in their tables. */

@@ -226,12 +226,11 @@ static void read_before_delete(void *arg, const struct coord_reply *reply)
     } else if (reply->code == 0 && reply->record->state == CHXA_PREPARED) {
         op_goto(op, commit_arm);
     } else {
-        error_set(
-            &op->error, CHXA_E_BLOCKED,
-            "transaction %s had its converted rows, and was ended before the DELETE for %s.%s was "
-            "sent. Use chxa resolve --discard, which leaves that table as it is, and run the "
-            "job again",
-            op->txn->record.converted_to, target->database, target->table);
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "its converted rows, transaction %s, were ended before the DELETE for %s.%s was "
+                  "sent. Use chxa resolve --discard, which leaves that table as it is, and run the "
+                  "job again",
+                  op->txn->record.converted_to, target->database, target->table);
         commit_cannot_overwrite(commit, &op->error);
     }
 }
@@ -281,8 +280,9 @@ static void read_before_follow(void *arg, const struct coord_reply *reply)
         error_set(
             &commit->trouble, CHXA_E_BLOCKED,
             "its DELETE for %s.%s was given up, and the converted rows of all its tables wait "
-            "in transaction %s. Commit that one if the old rows are gone. Otherwise roll it "
-            "back, which loses those rows, and run the job again",
+            "in transaction %s. Commit that one if the old rows are gone, or if system.mutations "
+            "lists the DELETE. Otherwise roll it back, which loses those rows, and run the job "
+            "again",
             target->database, target->table, commit->op.txn->record.converted_to);
         op_goto(&commit->op, commit_block);
     }
