@@ -268,7 +268,8 @@ class ClickHouse(Server):
             answer = response.read()
         finally:
             connection.close()
-        if statement.startswith("ATTACH ") and b"detached but still used by some query" in answer and timeout > 1:
+        in_use = b"detached but still used by some query" in answer or b"some tables are still in use" in answer
+        if statement.startswith(("ATTACH ", "DETACH ")) and in_use and timeout > 1:
             time.sleep(0.1)  # a node may be looking at the table
             return self.query(statement, timeout=timeout - 1, settings=settings, raw=raw)
         if response.status != 200 or response.getheader("X-ClickHouse-Exception-Code"):

@@ -6,7 +6,7 @@ import pytest
 from clickhouse_http import ask
 from fixtures import sqlite as store_name  # noqa: F401
 from meddling_proxy import Proxy
-from rest import Client, split_url
+from rest import Client, split_url, until
 
 pytestmark = [pytest.mark.usefixtures("only_26", "lazy"), pytest.mark.versions(since="26.7")]
 
@@ -25,15 +25,24 @@ def reattach(engine):
     engine.query(f"ATTACH DATABASE {engine.database}")
 
 
+def has_parts(engine):
+    return engine.value(f"SELECT count() FROM system.parts WHERE database = '{engine.database}'") != "0"
+
+
 def unload(engine):
-    reattach(engine)
-    assert engine.value(f"SELECT count() FROM system.parts WHERE database = '{engine.database}'") == "0"
+    """A moment after a commit, chxad wakes the table's merges, which loads it again."""
+
+    def stays_unloaded():
+        reattach(engine)
+        return not has_parts(engine)
+
+    until(stays_unloaded, "an unloaded table", seconds=20)
 
 
 def lists_parts(engine, table):
     """26.7 does not, even after the first use."""
     engine.count(table)
-    return engine.value(f"SELECT count() FROM system.parts WHERE database = '{engine.database}'") != "0"
+    return has_parts(engine)
 
 
 def keys(engine, table):
