@@ -97,16 +97,17 @@ def cluster(builder):
         yield cluster
 
 
-class TestShipped:
-    @pytest.fixture(scope="class")
-    def example(self, cluster):
-        with Example(cluster, "shipped") as example:
-            example.kubectl("label", "namespace", "shipped", "pod-security.kubernetes.io/enforce=restricted")
-            example.put(SHIPPED)
-            assert example.shell(START + TRANSACTION).endswith("\n10\n")
-            example.ledger = Ledger(example.service, rows=range(10))
-            yield example
+@pytest.fixture(scope="class")
+def example(cluster):
+    with Example(cluster, "shipped") as example:
+        example.kubectl("label", "namespace", "shipped", "pod-security.kubernetes.io/enforce=restricted")
+        example.put(SHIPPED)
+        assert example.shell(START + TRANSACTION).endswith("\n10\n")
+        example.ledger = Ledger(example.service, rows=range(10))
+        yield example
 
+
+class TestShipped:
     @pytest.fixture
     def ledger(self, example):
         yield example.ledger
