@@ -291,13 +291,14 @@ def test_each_statement_checks_its_rights(engine, node, ida):  # noqa: F811
         session.run(f"SET ROLE {role}")
         policy(f"some ON t USING k = 7 AS RESTRICTIVE TO {role}")
         assert_denied("row policy")
+        ida.manage(f"DROP ROW POLICY some, every ON {table}")
+        filters = literal(f"{{'{engine.database}.t': 'k = 7'}}")
+        ida.manage(f"ALTER USER {ida.name} SETTINGS additional_table_filters = {filters}")
+        reply = Session(node, user=ida.name, chxa_txn=session.xid).send(query)
+        assert reply.status >= 400 and b"additional_table_filters" in reply.body, reply
     finally:
         ida.manage(f"DROP ROW POLICY IF EXISTS some, every ON {table}")
         ida.manage(f"DROP ROLE {role}, {role}2")
-    filters = literal(f"{{'{engine.database}.t': 'k = 7'}}")
-    ida.manage(f"ALTER USER {ida.name} SETTINGS additional_table_filters = {filters}")
-    reply = Session(node, user=ida.name, chxa_txn=session.xid).send(query)
-    assert reply.status >= 400 and b"additional_table_filters" in reply.body, reply
 
 
 @pytest.mark.slow
