@@ -180,6 +180,35 @@ def test_two_nodes(flink, classes, start_pair, tmp_path):
 
 
 @pytest.mark.slow
+def test_a_start_waits_for_the_node_with_rows_of_no_checkpoint(flink, classes, start_pair, tmp_path):
+    """After the next checkpoint, nobody would roll them back, and an operator might commit them."""
+    pair, nodes = start_pair("26.12", session_timeout_ms=60_000)
+    engines = [Engine(engine.server, "dbshared") for engine in pair]
+    for engine in engines:
+        engine.create()
+        engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")
+    first, second = (Jobs(flink, classes, engine, [node], tmp_path) for engine, node in zip(engines, nodes))
+    first.run(137, rows=5000, parallelism=1, halt="after prepareCommit 1")
+    (left,) = Client(nodes[1].url).list(unfinished=1).ok()["transactions"]
+    assert left["state"] == "Prepared"
+    nodes[0].kill()  # its lock stays, so no other node stands in
+    job = second.start(rows=5000, parallelism=1, rollBackUnclaimed="true")
+    output = ""
+    while "WARN chxa" not in output:
+        line = job.stdout.readline()
+        assert line, f"it never missed the node: {output[-5000:]}"
+        output += line
+    nodes[0].bury()
+    output += job.stdout.read()
+    assert job.wait() == 0, output[-5000:]
+    nodes[0].start()
+    second.check(5000)
+    assert engines[0].count(first.table) == 0
+    for engine in engines:
+        engine.drop()
+
+
+@pytest.mark.slow
 def test_quiet_source(jobs):
     """A row comes now and then: the batch is sent, the transaction goes on, and the next row begins another batch."""
     jobs.run(rows=20, rate=4, interval="2 s", idle=50, parallelism=1)

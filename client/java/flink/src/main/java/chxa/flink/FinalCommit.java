@@ -104,7 +104,7 @@ final class FinalCommit {
                 return;
             }
             for (Json open : prepared(client, prefix)) {
-                Leftovers.rollBack(client, open);
+                Leftovers.tryRollBack(client, open);
                 Leftovers.retire(client, open.text("sink"));
             }
         } catch (ChxaException e) {

@@ -9,7 +9,7 @@ import java.time.Duration;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Removes transactions and sinks that no job needs any more. It does not wait for a node that is away. */
+/** Removes transactions and sinks that no job needs any more. */
 final class Leftovers {
     static final Duration DEADLINE = Duration.ofSeconds(5);
     private static final Logger LOG = LoggerFactory.getLogger(Leftovers.class);
@@ -22,12 +22,23 @@ final class Leftovers {
         return "$(chxa list -q --state Prepared --sink '" + prefix + "*')";
     }
 
-    /** Returns whether the transaction of this record could be rolled back now. */
-    static boolean rollBack(ChxaClient client, Json open) throws ChxaException {
+    /** Rolls back the transaction of this record. It waits for a node that is away, until the client's deadline. */
+    static void rollBack(ChxaClient client, Json open) throws ChxaException {
+        try {
+            decide(client.impatient(DEADLINE), open); // a patient client would also wait for the removal of the files
+        } catch (ChxaException e) {
+            if (!e.isRetryable()) {
+                throw e;
+            }
+            decide(client, open);
+        }
+    }
+
+    /** The same without waiting. Returns whether it could be rolled back now. */
+    static boolean tryRollBack(ChxaClient client, Json open) throws ChxaException {
         String id = open.text("xid");
         try {
-            client.impatient(DEADLINE).transaction(id, open.text("owner_url")).rollback();
-            LOG.info("{} was {}: rolled back, {} rows", id, open.text("state"), open.number("rows"));
+            decide(client.impatient(DEADLINE), open);
             return true;
         } catch (ChxaException e) {
             if (!e.isRetryable()) {
@@ -37,6 +48,19 @@ final class Leftovers {
                 + "chxa rollback {}", id, open.text("state"), open.text("owner_url"), id, e);
             return false;
         }
+    }
+
+    /** Returns once its rows can no longer appear. */
+    private static void decide(ChxaClient client, Json open) throws ChxaException {
+        String id = open.text("xid");
+        try {
+            client.transaction(id, open.text("owner_url")).rollback();
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.PENDING || !"Aborting".equals(e.answer().text("state"))) {
+                throw e;
+            }
+        }
+        LOG.info("{} was {}: rolled back, {} rows", id, open.text("state"), open.number("rows"));
     }
 
     /** Makes chxad forget a sink of a one-off job, unless that still has open transactions. */

@@ -26,7 +26,8 @@ import org.slf4j.LoggerFactory;
  * <li>It repeats step 1. That came first so that a refused start leaves a running job alone.
  * <li>It rolls back what was never prepared, and what has AFTER ≥ R: the source will send those rows again. What was
  * prepared before R is in the state of some committer, which commits it. After a change of the parallelism, that may be
- * any of them.
+ * any of them. It does not start while rows with AFTER ≥ R may still appear: a later restore would take them for a
+ * committer's.
  * </ol>
  *
  * <p>So every parallelism may follow every other one, and a crash during this start is an ordinary one.
@@ -101,11 +102,22 @@ final class Takeover {
             if (isBeforeRestored(id) && !"Initialized".equals(open.text("state"))) {
                 LOG.info("{} is {} and part of checkpoint {}: left to its committer", id, open.text("state"),
                     restored.getAsLong());
-            } else if (Leftovers.rollBack(client, open)) {
+            } else if (mayDouble(open)) {
+                Leftovers.rollBack(client, open);
+                rolledBack.inc();
+            } else if (Leftovers.tryRollBack(client, open)) {
                 rolledBack.inc();
             }
         }
         return epoch;
+    }
+
+    /** A commit cannot be rolled back. Waiting for its owner fails the start, and step 1 then refuses the next one. */
+    private boolean mayDouble(Json open) {
+        if ("Committing".equals(open.text("state"))) {
+            return options.exactlyOnce && !options.restoreOlder && saved.contains(Lineage.of(open.text("xid")));
+        }
+        return "Prepared".equals(open.text("state"));
     }
 
     private boolean isBeforeRestored(String xid) {
