@@ -5,6 +5,7 @@ import time
 
 import pytest
 from conftest import JVM, NEWEST, OLDEST, OPENS, compile_readme, run
+from life import Chxad
 from rest import Client
 from tables import Engine
 from flink_jobs import Jobs
@@ -179,33 +180,66 @@ def test_two_nodes(flink, classes, start_pair, tmp_path):
         engine.drop()
 
 
-@pytest.mark.slow
-def test_a_start_waits_for_the_node_with_rows_of_no_checkpoint(flink, classes, start_pair, tmp_path):
-    """After the next checkpoint, nobody would roll them back, and an operator might commit them."""
-    pair, nodes = start_pair("26.12", session_timeout_ms=60_000)
+@pytest.fixture
+def apart(flink, classes, start_pair, tmp_path):
+    """The jobs of two nodes. A killed node keeps its lock, so the other one cannot stand in for it."""
+    pair, nodes = start_pair("26.12", kind=Chxad, session_timeout_ms=60_000)
     engines = [Engine(engine.server, "dbshared") for engine in pair]
     for engine in engines:
         engine.create()
         engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")
-    first, second = (Jobs(flink, classes, engine, [node], tmp_path) for engine, node in zip(engines, nodes))
-    first.run(137, rows=5000, parallelism=1, halt="after prepareCommit 1")
-    (left,) = Client(nodes[1].url).list(unfinished=1).ok()["transactions"]
-    assert left["state"] == "Prepared"
-    nodes[0].kill()  # its lock stays, so no other node stands in
-    job = second.start(rows=5000, parallelism=1, rollBackUnclaimed="true")
+    yield [Jobs(flink, classes, engine, [node], tmp_path) for engine, node in zip(engines, nodes)]
+    for engine in engines:
+        engine.drop()
+
+
+def until_it_misses_a_node(job):
     output = ""
     while "WARN chxa" not in output:
         line = job.stdout.readline()
-        assert line, f"it never missed the node: {output[-5000:]}"
+        assert line, output[-5000:]
         output += line
-    nodes[0].bury()
-    output += job.stdout.read()
+
+
+@pytest.mark.slow
+def test_a_start_waits_for_the_node_with_rows_of_no_checkpoint(apart):
+    """After the next checkpoint, nobody would roll them back, and an operator might commit them."""
+    first, second = apart
+    first.run(137, rows=5000, parallelism=1, halt="after prepareCommit 1")
+    (left,) = Client(second.nodes[0].url).list(unfinished=1).ok()["transactions"]
+    assert left["state"] == "Prepared"
+    first.nodes[0].kill()
+    job = second.start(rows=5000, parallelism=1, rollBackUnclaimed="true")
+    until_it_misses_a_node(job)
+    first.nodes[0].bury()
+    output = job.stdout.read()
     assert job.wait() == 0, output[-5000:]
-    nodes[0].start()
+    first.nodes[0].start()
     second.check(5000)
-    assert engines[0].count(first.table) == 0
-    for engine in engines:
-        engine.drop()
+    assert first.engine.count(first.table) == 0
+
+
+@pytest.mark.slow
+def test_an_older_checkpoint_is_refused_while_the_owner_of_a_later_commit_is_away(apart):
+    first, second = apart
+    owner = first.nodes[0]
+    owner.stop()
+    owner.extra = {"CHXA_FAULT": "commit.decide:after:crash:2"}
+    owner.start()
+    job = first.start(rows=50_000, parallelism=1)
+    owner.process.wait(120)
+    job.kill()
+    job.communicate()
+    (left,) = Client(second.nodes[0].url).list(state="Committing").ok()["transactions"]
+    older = first.newest_checkpoint().with_name(f"chk-{left['xid'].split(':')[2]}")
+    job = second.start(rows=50_000, parallelism=1, **{"from": older.as_uri()})
+    until_it_misses_a_node(job)
+    owner.bury()
+    owner.extra = {}
+    owner.start()
+    output = job.stdout.read()
+    assert job.wait() == 1 and "is older than what numbers.0 has committed" in output, output[-5000:]
+    assert second.engine.count(second.table) == 0
 
 
 @pytest.mark.slow
