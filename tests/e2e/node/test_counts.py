@@ -183,6 +183,8 @@ KINDS = {
 }
 # Not among all: how often a thread waits, or asks in vain whether something has come, is up to the machine's load.
 WAITS = ("futex", "epoll_wait", "epoll_pwait", "epoll_ctl", "poll", "recvfrom", "sched_yield", "restart_syscall")
+# Nor these: a timer makes them (rule_changes.c), so their number grows with the time that the work takes.
+RULE_FOLDER_STAT = re.compile(r'newfstatat\(AT_FDCWD, "[^"]*/(?:preprocessed_configs|access)"')
 
 
 def cleared(node):
@@ -193,7 +195,7 @@ def counted(node, work):
     """System calls of the node for work(), by kind; also those after its answer."""
     cleared(node)
     path = node.folder / "strace.txt"
-    command = ["strace", "-f", "-c", "-U", "name,calls", "-o", path, "-p", str(node.process.pid)]
+    command = ["strace", "-f", "-C", "-U", "name,calls", "-o", path, "-p", str(node.process.pid)]
     tracer = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
     said = tracer.stderr.readline()
     if "attached" not in said:
@@ -204,7 +206,9 @@ def counted(node, work):
     cleared(node)
     tracer.send_signal(signal.SIGINT)
     tracer.communicate()
-    calls = {name: int(number) for name, number in re.findall(r"^(\w+)\s+(\d+)$", path.read_text(), re.M)}
+    trace = path.read_text()
+    calls = {name: int(number) for name, number in re.findall(r"^(\w+)\s+(\d+)$", trace, re.M)}
+    calls["newfstatat"] -= len(RULE_FOLDER_STAT.findall(trace))
     for name in ("total", *WAITS):
         calls.pop(name, None)
     # A commit lists metadata/, and looks at the folder of each database but chxad's own. Other tests have left some.
