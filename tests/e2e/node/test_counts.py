@@ -256,10 +256,16 @@ def test_system_calls_of_a_batched_write(engine, store_name, start_node, xid):
     client = Client(node.url)
     table = make_warm(engine, client, xid)
     transaction(client, table, f"{xid}:0", 1, batch=True)
-    one = counted(node, lambda: transaction(client, table, f"{xid}:1", 1, batch=True))
-    many = counted(node, lambda: transaction(client, table, f"{xid}:2", 1 + WRITES, batch=True))
+
+    def least_calls(writes):
+        """Of two runs: one may have to open a further connection to ClickHouse."""
+        names = (f"{xid}:{writes}.{run}" for run in range(2))
+        runs = (counted(node, lambda: transaction(client, table, name, writes, batch=True)) for name in names)
+        return min(runs, key=lambda calls: calls["all"])
+
+    one, many = least_calls(1), least_calls(1 + WRITES)
     each = {kind: (many[kind] - one[kind]) / WRITES for kind in KINDS}
-    assert all(each[kind] <= most for kind, most in BATCHED_KINDS.items()), each
+    assert all(each[kind] <= most for kind, most in BATCHED_KINDS.items()), str(each)
 
 
 # In a commit of one part at most so many; for each part more; and for each ALTER more.
