@@ -220,6 +220,24 @@ def test_a_start_waits_for_the_node_with_rows_of_no_checkpoint(apart):
 
 
 @pytest.mark.slow
+def test_a_start_that_waits_in_vain_names_the_way_out(apart):
+    first, second = apart
+    first.run(137, rows=5000, parallelism=1, halt="after prepareCommit 1")
+    client = Client(second.nodes[0].url)
+    (left,) = client.list(unfinished=1).ok()["transactions"]
+    first.nodes[0].kill()
+    output = second.run(1, rows=5000, parallelism=1, rollBackUnclaimed="true", deadline=1, restarts=0)
+    advice = f"If node {left['owner']} is down, start it. If its disk is lost, run: chxa abandon {left['xid']}"
+    assert advice in output, output[-5000:]
+    first.nodes[0].bury()
+    client.request("POST", client.path(left["xid"], "abandon"), b'{"reason": "lost"}').ok()
+    second.run(rows=5000, parallelism=1)
+    first.nodes[0].start()
+    second.check(5000)
+    assert first.engine.count(first.table) == 0
+
+
+@pytest.mark.slow
 def test_an_older_checkpoint_is_refused_while_the_owner_of_a_later_commit_is_away(apart):
     first, second = apart
     owner = first.nodes[0]

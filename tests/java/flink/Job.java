@@ -18,7 +18,7 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  *
  * <p>System properties: url, table, rows, parallelism, folder (of the checkpoints), from (a checkpoint or savepoint to restore), rate (rows
  * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints, rollBackUnclaimed,
- * copies, copiesMin, batchRows, deadline (seconds), the faults of {@link Trouble}, and those of {@link Fault}.
+ * copies, copiesMin, batchRows, deadline (seconds), restarts, the faults of {@link Trouble}, and those of {@link Fault}.
  * test_flink.py looks at what is in ClickHouse then.
  */
 public final class Job {
@@ -27,7 +27,7 @@ public final class Job {
         conf.setString("rest.bind-address", "127.0.0.1");
         conf.setString("jobmanager.bind-host", "127.0.0.1");
         conf.setString("restart-strategy.type", "fixed-delay");
-        conf.setString("restart-strategy.fixed-delay.attempts", "10");
+        conf.setString("restart-strategy.fixed-delay.attempts", System.getProperty("restarts", "10"));
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");
         if (!Boolean.getBoolean("noCheckpoints")) {
             conf.setString("execution.checkpointing.interval", System.getProperty("interval", "100 ms"));

@@ -5,6 +5,7 @@ import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import chxa.client.Json;
+import java.io.IOException;
 import java.time.Duration;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -23,14 +24,14 @@ final class Leftovers {
     }
 
     /** Rolls back the transaction of this record. It waits for a node that is away, until the client's deadline. */
-    static void rollBack(ChxaClient client, Json open) throws ChxaException {
+    static void rollBack(ChxaClient client, Json open) throws IOException {
         try {
             decide(client.impatient(DEADLINE), open); // a patient client would also wait for the removal of the files
         } catch (ChxaException e) {
             if (!e.isRetryable()) {
                 throw e;
             }
-            decide(client, open);
+            decidePatiently(client, open);
         }
     }
 
@@ -47,6 +48,20 @@ final class Leftovers {
             LOG.warn("{} is {} at {} and could not be rolled back now. If it is Prepared, do it later with: "
                 + "chxa rollback {}", id, open.text("state"), open.text("owner_url"), id, e);
             return false;
+        }
+    }
+
+    private static void decidePatiently(ChxaClient client, Json open) throws IOException {
+        try {
+            decide(client, open);
+        } catch (ChxaException e) {
+            if (!e.isRetryable()) {
+                throw e;
+            }
+            String id = open.text("xid");
+            throw new IOException("this job cannot start while the " + open.number("rows") + " rows of " + id
+                + " may still appear, because it would write them again. If node " + open.text("owner")
+                + " is down, start it. If its disk is lost, run: chxa abandon " + id, e);
         }
     }
 

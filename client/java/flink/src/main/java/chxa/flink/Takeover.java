@@ -2,8 +2,8 @@
 package chxa.flink;
 
 import chxa.client.ChxaClient;
-import chxa.client.ChxaException;
 import chxa.client.Json;
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -60,7 +60,7 @@ final class Takeover {
     }
 
     /** Returns the new epoch of the writer's own sink. */
-    long run() throws ChxaException {
+    long run() throws IOException {
         List<String> others = new ArrayList<>();
         String prefix = job.isOneOff ? Lineage.prefix(options.sinkName, lineage) : options.sinkName + ".";
         for (Json known : client.sinks(prefix)) {
@@ -90,7 +90,7 @@ final class Takeover {
         return epoch;
     }
 
-    private long take(String sink) throws ChxaException {
+    private long take(String sink) throws IOException {
         long epoch = client.fence(sink);
         Json state = client.sink(sink);
         if (requireLatest(state)) {
