@@ -227,7 +227,7 @@ def test_a_start_that_waits_in_vain_names_the_way_out(apart):
     (left,) = client.list(unfinished=1).ok()["transactions"]
     first.nodes[0].kill()
     output = second.run(1, rows=5000, parallelism=1, rollBackUnclaimed="true", deadline=1, restarts=0)
-    advice = f"If node {left['owner']} is down, start it. If its disk is lost, run: chxa abandon {left['xid']}"
+    advice = f"If node {left['owner']} is down, start it. If it is lost, see: chxa show {left['xid']}"
     assert advice in output, output[-5000:]
     first.nodes[0].bury()
     client.request("POST", client.path(left["xid"], "abandon"), b'{"reason": "lost"}').ok()
@@ -239,25 +239,26 @@ def test_a_start_that_waits_in_vain_names_the_way_out(apart):
 
 @pytest.mark.slow
 def test_an_older_checkpoint_is_refused_while_the_owner_of_a_later_commit_is_away(apart):
+    """The refused start must not roll back the other subtask's rows, which the latest checkpoint needs."""
     first, second = apart
     owner = first.nodes[0]
     owner.stop()
-    owner.extra = {"CHXA_FAULT": "commit.decide:after:crash:2"}
+    owner.extra = {"CHXA_FAULT": "commit.decide:after:crash:3,commit.decide:before:delay=60000:4"}
     owner.start()
-    job = first.start(rows=50_000, parallelism=1)
+    job = first.start(rows=100_000)
     owner.process.wait(120)
     job.kill()
     job.communicate()
-    (left,) = Client(second.nodes[0].url).list(state="Committing").ok()["transactions"]
-    older = first.newest_checkpoint().with_name(f"chk-{left['xid'].split(':')[2]}")
-    job = second.start(rows=50_000, parallelism=1, **{"from": older.as_uri()})
-    until_it_misses_a_node(job)
     owner.bury()
+    (left,) = Client(second.nodes[0].url).list(state="Committing").ok()["transactions"]
+    latest = first.newest_checkpoint()
+    older = latest.with_name(f"chk-{left['xid'].split(':')[2]}")
+    output = second.run(1, rows=100_000, deadline=2, restarts=0, **{"from": older.as_uri()})
     owner.extra = {}
     owner.start()
-    output = job.stdout.read()
-    assert job.wait() == 1 and "is older than what numbers.0 has committed" in output, output[-5000:]
-    assert second.engine.count(second.table) == 0
+    first.run(rows=100_000, **{"from": latest.as_uri()})
+    first.check(100_000)
+    assert "is older than what numbers." in output and second.engine.count(second.table) == 0, output[-5000:]
 
 
 @pytest.mark.slow

@@ -60,8 +60,8 @@ final class Leftovers {
             }
             String id = open.text("xid");
             throw new IOException("this job cannot start while the " + open.number("rows") + " rows of " + id
-                + " may still appear, because it would write them again. If node " + open.text("owner")
-                + " is down, start it. If its disk is lost, run: chxa abandon " + id, e);
+                + " may still appear, because it writes them again. So do not commit, load or restore them yourself."
+                + " If node " + open.text("owner") + " is down, start it. If it is lost, see: chxa show " + id, e);
         }
     }
 

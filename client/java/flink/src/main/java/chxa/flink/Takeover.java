@@ -20,8 +20,9 @@ import org.slf4j.LoggerFactory;
  * {@link Lineage} explains the names.
  *
  * <ol>
- * <li>It fails if the job has committed a transaction with AFTER ≥ R, because those rows would double. A writer without
- * state also fails if another lineage has prepared rows, because it cannot know whether their checkpoint is complete.
+ * <li>It fails if any subtask has decided to commit a transaction with AFTER ≥ R, because those rows would double.
+ * A writer without state also fails if another lineage has prepared rows, because it cannot know whether their
+ * checkpoint is complete.
  * <li>It takes the next epoch. Whatever an older instance still sends is refused from then on.
  * <li>It repeats step 1. That came first so that a refused start leaves a running job alone.
  * <li>It rolls back what was never prepared, and what has AFTER ≥ R: the source will send those rows again. What was
@@ -63,6 +64,9 @@ final class Takeover {
     long run() throws IOException {
         List<String> others = new ArrayList<>();
         String prefix = job.isOneOff ? Lineage.prefix(options.sinkName, lineage) : options.sinkName + ".";
+        if (!saved.isEmpty()) { // before the sinks, which show a commit once it has ended
+            client.list("state=Committing&sink=" + prefix + "*").forEach(this::requireNoLaterCommit);
+        }
         for (Json known : client.sinks(prefix)) {
             String sink = known.text("sink");
             int number = Lineage.subtaskOf(options.sinkName, sink);
@@ -96,13 +100,14 @@ final class Takeover {
         if (requireLatest(state)) {
             LOG.warn("{} has committed rows after checkpoint {}. They will be there twice", sink, restored.getAsLong());
         }
+        state.objects("open").forEach(this::requireNoLaterCommit);
         requireClaimed(state);
         for (Json open : state.objects("open")) {
             String id = open.text("xid");
             if (isBeforeRestored(id) && !"Initialized".equals(open.text("state"))) {
                 LOG.info("{} is {} and part of checkpoint {}: left to its committer", id, open.text("state"),
                     restored.getAsLong());
-            } else if (mayDouble(open)) {
+            } else if ("Prepared".equals(open.text("state"))) {
                 Leftovers.rollBack(client, open);
                 rolledBack.inc();
             } else if (Leftovers.tryRollBack(client, open)) {
@@ -112,29 +117,33 @@ final class Takeover {
         return epoch;
     }
 
-    /** A commit cannot be rolled back. Waiting for its owner fails the start, and step 1 then refuses the next one. */
-    private boolean mayDouble(Json open) {
-        if ("Committing".equals(open.text("state"))) {
-            return options.exactlyOnce && !options.restoreOlder && saved.contains(Lineage.of(open.text("xid")));
-        }
-        return "Prepared".equals(open.text("state"));
-    }
-
     private boolean isBeforeRestored(String xid) {
         return restored.isPresent() && Lineage.afterOf(xid) < restored.getAsLong();
     }
 
     /** Fails if the sink has committed rows after the restored checkpoint, or returns true if the user accepts that. */
     private boolean requireLatest(Json sink) {
-        String last = sink.object("checkpoint").text("xid");
+        return requireLatest(sink.text("sink"), sink.object("checkpoint").text("xid"));
+    }
+
+    private boolean requireLatest(String sink, String last) {
         boolean isOlder = last != null && options.exactlyOnce && saved.contains(Lineage.of(last))
             && !isBeforeRestored(last);
         if (isOlder && !options.restoreOlder) {
-            throw refusal("checkpoint " + restored.getAsLong() + " is older than what " + sink.text("sink")
+            throw refusal("checkpoint " + restored.getAsLong() + " is older than what " + sink
                 + " has committed: " + last + ". Its rows since then would be there twice. Restore the latest "
                 + "checkpoint, or accept this with sink.restore-older");
         }
         return isOlder;
+    }
+
+    /** A decided commit is never undone, so it counts even while its node is away. */
+    private void requireNoLaterCommit(Json open) {
+        String id = open.text("xid");
+        String sink = open.text("sink");
+        if ("Committing".equals(open.text("state")) && Lineage.subtaskOf(options.sinkName, sink) >= 0) {
+            requireLatest(sink, id);
+        }
     }
 
     /** Fails if the sink has prepared rows that may belong to a checkpoint which this writer did not get. */
