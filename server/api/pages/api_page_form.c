@@ -227,9 +227,20 @@ static void act_at_owner(struct turn *turn, const json_t *record)
     free(path);
 }
 
+/* True if the action has only to wait for a decided commit. The end of one commit starts the next of
+ * its sink, which may so be ahead of its turn. */
+static bool is_under_way(const struct form *form, const json_t *record)
+{
+    return (form->action == ADVICE_COMMIT || form->action == ADVICE_RETRY) &&
+           advice_is(record, "Committing") && !member_true(record, "blocked") &&
+           !json_is_false(json_object_get(record, "owner_live"));
+}
+
 /* Says why the action is not taken, for the caller to free; or NULL. */
 static char *refusal_of(const struct form *form, const json_t *record)
 {
+    if (is_under_way(form, record))
+        return nullptr;
     char *refusal = page_refusal(&form->page, record, form->action);
     const char *first =
         advice_comes_first(record, json_object_get(form->others, member_text(record, "sink")));

@@ -8,6 +8,7 @@ import shutil
 
 import pytest
 
+import servers
 from advised import Operator
 from certificates import Authority
 from real_balancers import HAProxy, start_balancer  # noqa: F401
@@ -239,6 +240,34 @@ def test_a_recover_rolls_back_only_its_plan(engine, node, client, table):
     assert [client.get(xid)["state"] for xid in ("s-1", "s-2")] == ["Aborted", "Prepared"]
     Operator(node.url)("recover", "s", "--commit", "s-2")
     assert engine.rows(f"SELECT v FROM {table}") == [["2"]]
+
+
+class SlowAtItsFirstCommit(servers.Chxad):
+    def environment(self):
+        return {**super().environment(), "CHXA_FAULT": "commit.clone:before:delay=5000"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("button", "title"),
+    [("Commit", "Commit 12 transactions"), ("Try again now", "Try again to commit 12 transactions")],
+)
+def test_a_button_waits_for_a_commit_under_way(engine, start_node, table, browser, button, title):  # noqa: F811
+    node = start_node(engine, "sqlite", kind=SlowAtItsFirstCommit, commit_retry_ms=600_000)
+    client = Client(node.url)
+    prepare_values(client, table, range(1, 13))
+    engine.query(f"RENAME TABLE {table} TO {engine.table('old')}")
+    for value in range(1, 13) if button == "Try again now" else ():
+        client.commit(f"s-{value}").fails("BLOCKED")
+    browser.open(node.url)
+    browser.click(f"{button}…")
+    browser.fill("reason", "a test")
+    engine.query(f"RENAME TABLE {engine.table('old')} TO {table}")
+    client.commit("s-1", wait_ms=0).ok(202)
+    until(lambda: client.get("s-1")["state"] == "Committing")
+    browser.click(title)
+    assert "12 of 12 done" in browser.text()
+    assert engine.rows(f"SELECT v FROM {table} FINAL") == [["12"]]
 
 
 @pytest.mark.slow
