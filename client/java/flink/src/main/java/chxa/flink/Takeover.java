@@ -64,7 +64,7 @@ final class Takeover {
     long run() throws IOException {
         List<String> others = new ArrayList<>();
         String prefix = job.isOneOff ? Lineage.prefix(options.sinkName, lineage) : options.sinkName + ".";
-        if (!saved.isEmpty()) { // before the sinks, which show a commit once it has ended
+        if (!saved.isEmpty() && job.hasCheckpoints()) { // before the sinks, which show a commit once it has ended
             client.list("state=Committing&sink=" + prefix + "*").forEach(this::requireNoLaterCommit);
         }
         for (Json known : client.sinks(prefix)) {
