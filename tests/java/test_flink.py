@@ -89,6 +89,16 @@ def test_an_older_checkpoint_is_refused(jobs):
 
 
 @pytest.mark.slow
+def test_an_older_checkpoint_is_refused_if_only_an_added_subtask_has_committed(jobs):
+    output = jobs.run(rows=50_000, parallelism=1, stopAfter=1)
+    savepoint = next(line for line in output.splitlines() if line.startswith("file:"))
+    jobs.run(rows=50_000, parallelism=3, lastTakesAll="true", **{"from": savepoint})
+    output = jobs.run(1, rows=50_000, parallelism=1, **{"from": savepoint})
+    assert "is older than what numbers.2 has committed" in output
+    jobs.check(50_000)
+
+
+@pytest.mark.slow
 def test_savepoint(jobs):
     """It names what was committed with it, also when chxad has removed those records since."""
     output = jobs.run(rows=100_000, stopAfter=3, failSnapshot=2)

@@ -11,6 +11,7 @@ import org.apache.flink.configuration.Configuration;
 import org.apache.flink.connector.datagen.source.DataGeneratorSource;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.SavepointFormatType;
+import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
@@ -18,8 +19,8 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  *
  * <p>System properties: url, table, rows, parallelism, folder (of the checkpoints), from (a checkpoint or savepoint to restore), rate (rows
  * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints, rollBackUnclaimed,
- * copies, copiesMin, batchRows, deadline (seconds), restarts, the faults of {@link Trouble}, and those of {@link Fault}.
- * test_flink.py looks at what is in ClickHouse then.
+ * copies, copiesMin, batchRows, deadline (seconds), restarts, lastTakesAll (subtask), the faults of {@link Trouble},
+ * and those of {@link Fault}. test_flink.py looks at what is in ClickHouse then.
  */
 public final class Job {
     public static void main(String[] args) throws Exception {
@@ -61,11 +62,15 @@ public final class Job {
         if (Boolean.getBoolean("atLeastOnce")) {
             sink.atLeastOnce();
         }
-        env.fromSource(numbers, WatermarkStrategy.noWatermarks(), "numbers").uid("numbers")
+        DataStream<Long> rows = env.fromSource(numbers, WatermarkStrategy.noWatermarks(), "numbers").uid("numbers")
             .map(n -> {
                 Fault.place("row");
                 return n;
-            }).returns(Types.LONG).uid("places").map(new Trouble()).uid("trouble").sinkTo(new WatchedSink<>(sink.build())).uid("sink");
+            }).returns(Types.LONG).uid("places").map(new Trouble()).uid("trouble");
+        if (Boolean.getBoolean("lastTakesAll")) {
+            rows = rows.partitionCustom((n, subtasks) -> subtasks - 1, n -> n);
+        }
+        rows.sinkTo(new WatchedSink<>(sink.build())).uid("sink");
         JobClient job = env.executeAsync();
         long stopAfter = Long.getLong("stopAfter", 0);
         if (stopAfter > 0) {

@@ -9,7 +9,6 @@ import chxa.client.Transaction;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
-import java.util.Collections;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
@@ -47,6 +46,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private final ProcessingTimeService time;
     private final SinkWriterMetricGroup metrics;
     private final String lineage;
+    private final List<String> state;
     private final String ownSink;
     private final Versions versions; // null: the table has no column for them
     private final BatchWriter writer;
@@ -89,6 +89,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
         Takeover takeover = new Takeover(sink, client, context, lineages);
         lineage = takeover.lineage;
+        state = Lineage.state(lineage, context.getTaskInfo());
         ownSink = takeover.ownSink;
         after = context.getRestoredCheckpointId().orElse(0);
         hasState = after > 0 || sink.job.isRestored;
@@ -322,7 +323,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         after = checkpointId;
         hasState |= !hasEnded;
         pacer.checkpoint();
-        return Collections.singletonList(lineage);
+        return state;
     }
 
     /** Only what no checkpoint can have ends here. */

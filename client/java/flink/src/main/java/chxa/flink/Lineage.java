@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.flink;
 
+import java.util.Collections;
+import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.apache.flink.api.common.TaskInfo;
 
 /**
  * The names under which chxad knows a job's sinks and transactions.
@@ -23,6 +26,15 @@ final class Lineage {
 
     static String draw(long random, boolean isOneOff) {
         return (isOneOff ? ONE_OFF : "") + Long.toHexString(random);
+    }
+
+    /**
+     * A writer's state. Flink deals the entries out evenly, so there are enough for the highest parallelism. A subtask
+     * without one would draw a new lineage, whose commits no earlier checkpoint could recognise.
+     */
+    static List<String> state(String lineage, TaskInfo task) {
+        int subtasks = task.getNumberOfParallelSubtasks();
+        return Collections.nCopies((task.getMaxNumberOfParallelSubtasks() + subtasks - 1) / subtasks, lineage);
     }
 
     static boolean isOneOff(String lineage) {

@@ -6,6 +6,7 @@ import chxa.client.Json;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashSet;
 import java.util.List;
 import java.util.OptionalLong;
 import java.util.stream.Stream;
@@ -51,7 +52,7 @@ final class Takeover {
         options = sink.options;
         job = sink.job;
         this.client = client;
-        this.saved = saved;
+        this.saved = new HashSet<>(saved);
         restored = context.getRestoredCheckpointId();
         subtask = context.getTaskInfo().getIndexOfThisSubtask();
         parallelism = context.getTaskInfo().getNumberOfParallelSubtasks();
