@@ -29,8 +29,8 @@ final class Lineage {
     }
 
     /**
-     * A writer's state. Flink deals the entries out evenly, so there are enough for the highest parallelism. A subtask
-     * without one would draw a new lineage, whose commits no earlier checkpoint could recognise.
+     * A writer's state. Flink deals the entries out evenly, so there are enough for the highest parallelism, unless
+     * subtasks have finished. One without an entry draws a new lineage, whose commits no earlier checkpoint recognises.
      */
     static List<String> state(String lineage, TaskInfo task) {
         int subtasks = task.getNumberOfParallelSubtasks();
