@@ -154,6 +154,8 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
     query.id = (struct wire_text){fill->query_id, strlen(fill->query_id)};
     statement->exchange.form = (struct rows_form){
         statement->connection->revision, query.is_compressed, fill->columns, fill->n_columns};
+    /* After a denied attempt, an INSERT … SELECT runs again into another table. */
+    statement->exchange.written_rows = statement->exchange.inserted_rows = 0;
     start(statement, EXCHANGE_FILLING, &query, done);
     buf_clear(&settings);
 }

@@ -138,13 +138,24 @@ def test_without_select_on_the_own_database(engine, node, recorder, port: str) -
     assert stored[0] == stored[1]
 
 
+@only_25
+@pytest.mark.slow
+def test_the_progress_of_a_denied_attempt_does_not_count(engine, node, recorder) -> None:
+    """The part takes a while, so the native port hears of written rows before the view is denied."""
+    table, sums = with_view(engine, "t", definition="ENGINE = MergeTree ORDER BY SHA512(repeat(toString(k), 50))")
+    statement = f"INSERT INTO {table} (k) SELECT number FROM numbers(200000) SETTINGS interactive_delay = 1000"
+    Job(node, "native", engine.database, "ann").run("BEGIN", statement, "COMMIT").close()
+    assert took_detour(recorder)
+    assert engine.rows(f"SELECT count(), sum(v) = (SELECT sum(n) FROM {sums}) FROM {table}") == [["200000", "1"]]
+
+
 @pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_view_gets_the_blocks_of_a_direct_statement(engine, node, recorder) -> None:
     stored = []
     for way in "direct", "writes":
         table, blocks = with_view(engine, way, VIEWS[-1])
-        insert(way, engine, node, f"INSERT INTO {table} (k) SELECT number FROM numbers(2500000)", user="twin").ok()
+        insert(way, engine, node, f"INSERT INTO {table} (k) SELECT number FROM numbers(2200000)", user="twin").ok()
         stored.append((engine.fingerprint(table), rows(engine, blocks)))
     assert stored[0] == stored[1]
     assert engine.count(blocks) > 1
