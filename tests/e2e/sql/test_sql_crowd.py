@@ -44,7 +44,8 @@ def test_all_clients_proceed(engine, start_node, table, n_clients, seconds):
 
         def script(key):
             statement = insert(table, key) if key % 4 else f"INSERT INTO {table} SELECT {key}"
-            Session(node).begin().run(statement, "COMMIT")
+            # 200 clients cause some 3000 requests, which the delay alone stretches to three minutes.
+            Session(node, timeout=400).begin().run(statement, "COMMIT")
 
         begun = time.monotonic()
         at_once(n_clients, script)
