@@ -38,10 +38,15 @@ def test_the_limit_is_named(engine, start_node, table, connections, uploads):
         client.rollback(second).ok()
         assert read_response(streams.pop(second)).status == 409
         running = next(xid for xid in streams if xid != first)
-        for xid in running, *(xid for xid in streams if xid != running):
-            streams[xid].sendall(b"2\n")
-            read_response(streams[xid]).ok()
+        streams[running].sendall(b"2\n")
+        read_response(streams[running]).ok()
+        until(lambda: not waiting())
+        others = [stream for xid, stream in streams.items() if xid != running]
+        for stream in others:  # all at once, for ClickHouse gives up rows that pause for 30 seconds
+            stream.sendall(b"2\n")
+        for stream in others:
+            read_response(stream).ok()
+        for xid in streams:
             client.commit(xid).ok()
-            until(lambda: not waiting())
     assert engine.count(table) == 2 * (uploads + 1) and client.metrics("uploads_waiting") == [0]
     tool("doctor")
