@@ -227,8 +227,8 @@ static void act_at_owner(struct turn *turn, const json_t *record)
     free(path);
 }
 
-/* True if the action has only to wait for a decided commit. The end of one commit starts the next of
- * its sink, which may so be ahead of its turn. */
+/* True if the commit is already running, so the action only waits for it. When a commit ends, the
+ * sink's next one can start before the form reaches it. */
 static bool is_under_way(const struct form *form, const json_t *record)
 {
     return (form->action == ADVICE_COMMIT || form->action == ADVICE_RETRY) &&
